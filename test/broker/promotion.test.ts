@@ -149,6 +149,35 @@ test('the only replica reports no final tail while its flush is stalled', async 
   expect(await cluster.wait(failure(promotion))).toMatchObject({ retriable: true, outcome: 'unknown' });
 });
 
+test('a single node whose flushes take four seconds demotes a topic', async () => {
+  const cluster = new SimCluster(['n1']);
+  endLater(cluster);
+  let delayMs = 0;
+  const delay = async (): Promise<void> => {
+    if (delayMs > 0) await new Promise<void>((resolve) => cluster.time.add(delayMs, undefined, resolve));
+  };
+  class SlowDisk extends FaultyDisk {
+    override async open(...words: Parameters<FaultyDisk['open']>): ReturnType<FaultyDisk['open']> {
+      const file = await super.open(...words);
+      const flush = file.flush.bind(file);
+      const writeDurable = file.writeDurable.bind(file);
+      file.flush = (...given) => flush(...given).then(delay);
+      file.writeDurable = (...given) => writeDurable(...given).then(delay);
+      return file;
+    }
+  }
+  cluster.node('n1').disk = new SlowDisk();
+  await cluster.startAll();
+  await cluster.ready();
+  await cluster.createTopic('orders', { replicas: 1 });
+  const { id: topicId } = await describeOn(cluster, 'n1');
+  await cluster.time.advance(20_000);
+  delayMs = 4_000;
+  const fields = { ...TOPIC, topicId, epoch: 1, clusterId: 'us', reason: 'switch' };
+  await cluster.wait(cluster.broker('n1').run('setDemotion', fields));
+  delayMs = 0;
+});
+
 test.for([1, 2, 3, 4, 5, 6])(
   'a voter that loses its links %i ms into a demotion keeps the demotion through a crash',
   async (afterMs) => {

@@ -89,6 +89,27 @@ export class TopicLeader {
 
   /** Step 2 of promotion.ts. */
   async #finalTail({ groupId, catalogIndex }: CallOf<'final-tail'>): Promise<AnswerOf<'final-tail'>> {
+    const { lag } = this.#parts;
+    // No other replica can lead during the wait of a sole voter, so its two flushes may overlap on a slow disk.
+    if (lag.appliedIndex >= catalogIndex && this.#isSoleVoter(groupId)) {
+      const tail = await this.#tailAfterAppends(groupId);
+      await this.#awaitQuorum(groupId, catalogIndex);
+      if (this.#isSoleVoter(groupId) && this.#led(groupId).reads.tail === tail) return { tail };
+    }
+    await this.#awaitQuorum(groupId, catalogIndex);
+    return { tail: await this.#tailAfterAppends(groupId) };
+  }
+
+  #isSoleVoter(groupId: number): boolean {
+    return this.#led(groupId).membership.hasQuorum((node) => node === this.#parts.nodeId);
+  }
+
+  /** This trim deletes nothing. It queues behind the admitted appends, and is accepted on a full disk too. */
+  async #tailAfterAppends(groupId: number): Promise<number> {
+    return expectAppended(await this.#led(groupId).proposeTrim(0)).baseOffset!;
+  }
+
+  async #awaitQuorum(groupId: number, catalogIndex: number): Promise<void> {
     const { env } = this.#parts;
     const deadlineMs = env.clock.monotonicMs() + CATALOG_WAIT_MS;
     while (!(await this.#isKnownToQuorum(groupId, catalogIndex))) {
@@ -97,8 +118,6 @@ export class TopicLeader {
       }
       await sleep(env.timers, CATALOG_POLL_MS);
     }
-    // This trim deletes nothing. It queues behind the admitted appends, and is accepted on a full disk too.
-    return { tail: expectAppended(await this.#led(groupId).proposeTrim(0)).baseOffset! };
   }
 
   /** Whether this node has applied a catalog entry, and a quorum of the group keeps the entry through a restart. */
