@@ -253,6 +253,7 @@ export const mirrorReinstate: Command = {
       kind: 'switch',
       description: 'Do not ask the target. If it has promoted a topic, both clusters accept writes.',
     },
+    ...KEEP_OFFSETS_FLAGS,
   },
   examples: [
     ["$0 mirror reinstate --from eu.example:4437 --to us.example:4437 -t 'orders*'", 'stay in the first cluster'],
@@ -262,7 +263,8 @@ export const mirrorReinstate: Command = {
       const { terminal, output } = invocation;
       const topics = await demotedIn(source, patternsOf(invocation));
       if (topics.length === 0) terminal.warn('no topic of these is demoted');
-      else if (invocation.isOn('force')) await reinstateUnchecked(source, topics);
+      else if (invocation.isOn('force'))
+        await reinstateUnchecked(source, topics, invocation.isOn('keep-offsets'), terminal);
       else
         await withCluster(invocation, 'to', (target) => reinstate({ ...partsOf(invocation, target), source }, topics));
       const rows = topics.map(({ name }) => ({ topic: name }));

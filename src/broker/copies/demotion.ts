@@ -11,12 +11,22 @@
  *
  * After a crash the topic stays demoted, and a repeated call runs the remaining steps. A transaction that was prepared
  * earlier can still be committed, because its database has decided already. Its records wait like other due records.
+ *
+ * The other cluster continues at the final tails. Before applications return from it without its records, a demotion
+ * with `skipOffsets` raises the floor of fencing tokens after step 3, and then starts a timeline that skips the offsets
+ * of those records. That entry applies only while the same demotion lasts, so the timeline starts exactly at the tails.
+ * The topic stays demoted, so a crash changes nothing for applications. A repeated call adds an empty timeline.
  */
 
-import { type Demotion, type FieldsOf, LogError } from '../../protocol/index.ts';
+import type { CatalogOutcome } from '../../machines/index.ts';
+import { LOST_OFFSETS_LEVEL } from '../../protocol/feature-level.ts';
+import { type Demotion, type FieldsOf, LATER_NUMBER_MIN, LogError } from '../../protocol/index.ts';
+import { resumeOffsetAt } from '../../protocol/lost-offsets.ts';
 import { failAsUnknown } from '../leaders/leader-requests.ts';
+import { expectLevel } from '../nodes/feature-level.ts';
 import type { CatalogHooks } from '../topics/topic-changes.ts';
-import type { PromotionParts } from './promotion.ts';
+import { type PromotionParts, randomTimelineNumber } from './promotion.ts';
+import { raiseTokenFloor } from './token-floor.ts';
 
 const REASONS: readonly Demotion['reason'][] = ['switch', 'failback', 'restore'];
 
@@ -28,17 +38,31 @@ export async function setDemotion(
 ): Promise<void> {
   const { topic, topicId, epoch } = fields;
   const demotion = demotionOf(fields);
+  if (fields.skipOffsets === true) {
+    if (demotion === undefined) throw new LogError('INVALID', 'skipOffsets needs a reason and clusterId.');
+    expectLevel({ level: parts.level() }, LOST_OFFSETS_LEVEL, 'Skipping the offsets of another cluster');
+  }
   const command = { kind: 'set-demotion', topicId, epoch, demotion, atMs: parts.nowMs() } as const;
-  const outcome = parts.topic().id === topicId ? await parts.change(command) : 'not-found';
+  expectApplied(topic, parts.topic().id === topicId ? await parts.change(command) : 'not-found');
+  if (demotion === undefined) return;
+  for (const feature of features) await feature.afterDemotion?.(parts.topic()).catch(failAsUnknown);
+  const tails = parts.topic().partitions.map(({ groupId }) => parts.finalTail(groupId));
+  const firstOffsets = await Promise.all(tails).catch(failAsUnknown);
+  if (fields.skipOffsets !== true) return;
+  await raiseTokenFloor(parts).catch(failAsUnknown);
+  const number = randomTimelineNumber(parts.random, LATER_NUMBER_MIN);
+  const resumesAt = resumeOffsetAt(parts.nowMs(), parts.topic(), firstOffsets);
+  const skip = { kind: 'skip-offsets', topicId, epoch, number, firstOffsets, resumesAt } as const;
+  expectApplied(topic, await parts.change(skip).catch(failAsUnknown));
+}
+
+function expectApplied(topic: string, outcome: CatalogOutcome): void {
   const options = { details: { topic } };
   if (outcome === 'not-found') throw new LogError('TOPIC_NOT_FOUND', `Topic "${topic}" was deleted.`, options);
   if (outcome === 'invalid') throw new LogError('INVALID', `Topic "${topic}" is internal, and never demoted.`, options);
   if (outcome === 'changed') {
     throw new LogError('VERSION_CONFLICT', `Topic "${topic}" was demoted, reinstated or promoted meanwhile.`, options);
   }
-  if (demotion === undefined) return;
-  for (const feature of features) await feature.afterDemotion?.(parts.topic()).catch(failAsUnknown);
-  await Promise.all(parts.topic().partitions.map(({ groupId }) => parts.finalTail(groupId))).catch(failAsUnknown);
 }
 
 function demotionOf({ reason: given, clusterId }: FieldsOf<'setDemotion'>): Demotion | undefined {

@@ -6,8 +6,9 @@ import type { Client, TopicInfo } from '../../client/index.ts';
 import { TOKEN_FLOOR_LEVEL } from '../../protocol/feature-level.ts';
 import { LogError } from '../../protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
-import { setDemotion } from '../copy/demotion.ts';
+import { isHandedOver, setDemotion, skipOffsets, withDemotion } from '../copy/demotion.ts';
 import { hasFeatureLevel } from '../copy/level-check.ts';
+import { planOffsets } from '../copy/new-offsets.ts';
 import { ignoring } from '../copy/refusal.ts';
 import { type LockParts, withPromotionLock } from './promotion.ts';
 import { raiseSourceTokens } from './source-tokens.ts';
@@ -48,10 +49,27 @@ export async function reinstate(
   });
 }
 
-/** Reinstates the topics without asking the target, which may have promoted them. */
-export async function reinstateUnchecked(source: Client, topics: readonly TopicInfo[]): Promise<void> {
-  if (await hasFeatureLevel(source, TOKEN_FLOOR_LEVEL)) await raiseSourceTokens(source);
-  await endDemotions(source, topics);
+/**
+ * Reinstates the topics without asking the target, which may have promoted them. All of them skip the target's offsets
+ * before the first one opens, so a crash leaves each topic either demoted or safe.
+ * @throws LogError UNSUPPORTED if the source cannot skip offsets, unless `keepsOffsets` is set.
+ */
+export async function reinstateUnchecked(
+  source: Client,
+  topics: readonly TopicInfo[],
+  keepsOffsets: boolean,
+  report: { info(line: string): void },
+): Promise<void> {
+  const handedOver = topics.filter(isHandedOver);
+  if (handedOver.length === 0) return await endDemotions(source, topics);
+  await planOffsets(source, keepsOffsets, report);
+  if (keepsOffsets) {
+    if (await hasFeatureLevel(source, TOKEN_FLOOR_LEVEL)) await raiseSourceTokens(source, handedOver[0]!.name);
+    return await endDemotions(source, topics);
+  }
+  await concurrently(handedOver, (topic) => skipOffsets(source, topic).catch(ignoring('TOPIC_NOT_FOUND')));
+  const skipped = topics.map((topic) => (isHandedOver(topic) ? withDemotion(topic, topic.demotion) : topic));
+  await endDemotions(source, skipped);
 }
 
 async function endDemotions(source: Client, topics: readonly TopicInfo[]): Promise<void> {

@@ -8,12 +8,12 @@ import { LogError } from '../../protocol/index.ts';
 import { isRefusal } from '../copy/refusal.ts';
 
 /** The source must be at TOKEN_FLOOR_LEVEL. @throws LogError FORBIDDEN unless the caller is an administrator there. */
-export async function raiseSourceTokens(source: Client): Promise<void> {
+export async function raiseSourceTokens(source: Client, topic: string): Promise<void> {
   try {
     await source.admin.run('raiseFencingTokens', {});
   } catch (cause) {
     if (!isRefusal(cause, 'FORBIDDEN')) throw cause;
-    const what = 'The fencing tokens of the source must rise before applications return to it from a promoted topic.';
+    const what = `The fencing tokens of the source must rise before the applications of topic "${topic}" return to it.`;
     const remedy = 'Run this command once with the token of an administrator of the source.';
     throw new LogError('FORBIDDEN', `${what} ${remedy}`, { outcome: 'none', cause });
   }

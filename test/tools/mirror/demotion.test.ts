@@ -157,6 +157,17 @@ describe('mirror reinstate', () => {
     expect([code, stdout.toString()]).toEqual([0, 'orders is reinstated: applications can write to it\n']);
     await eu.append('orders', 'a');
     expect(await eu.lockToken()).toBeLessThan(1_000);
+    expect((await eu.client.topic('orders').tail(0)).offset).toBe(1);
+  });
+
+  test.for([
+    [[], '14 digits', true],
+    [['--keep-offsets'], 'continue at the present offsets', false],
+  ] as const)('says what --force %j does to the offsets', async ([flags, notice, skips]) => {
+    expect((await reinstate('--force', ...flags)).stderr).toContain(notice);
+    await eu.append('orders', 'a');
+    expect((await eu.client.topic('orders').tail(0)).offset > 1).toBe(skips);
+    expect(await eu.lockToken()).toBeGreaterThan(1_000);
   });
 
   test.each(['fenced', 'promoted', 'deleted'])('needs --force if the copy was %s', async (fate) => {

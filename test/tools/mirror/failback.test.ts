@@ -300,8 +300,10 @@ describe('undoing a promotion', () => {
     {
       await using mirror = new Mirror(eu, us, { discarded, source });
       await mirror.logged(needed);
+      expect(mirror.log).toContain('topic "orders"');
     }
     expect((await us.admin.describeTopic('orders')).mirror).toMatchObject({ isPromoted: true });
+    expect((await us.admin.describeTopic('orders')).demotion).toBeUndefined();
     await copy(eu, us, ['orders'], { discarded });
     expect(await eu.lockToken()).toBeGreaterThan(promotedToken);
   });
