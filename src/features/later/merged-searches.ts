@@ -17,6 +17,8 @@ type Search = (topic: CatalogTopic, streams: readonly string[]) => Promise<reado
 
 interface MergedSearch {
   readonly streams: Set<string>;
+  /** Resolves when no further stream can join. */
+  readonly begun: Promise<unknown>;
   readonly found: Promise<readonly Waiting[]>;
 }
 
@@ -38,19 +40,17 @@ export class MergedSearches {
     if (streams.length !== 1 || !isMergeable(stream!)) return await this.#search(topic, streams);
     const merged = this.#open.getOrInsertComputed(topic, () => this.#plan(topic));
     merged.streams.add(stream!);
-    const found = await orAfter(this.#timers, MERGED_WAIT_MS, merged.found, undefined);
+    await merged.begun;
     if (merged.streams.size === 1) return await merged.found;
+    const found = await orAfter(this.#timers, MERGED_WAIT_MS, merged.found, undefined);
     const isClear = found?.every((waiting) => waiting.stream !== stream) === true;
     return isClear ? [] : await this.#search(topic, streams);
   }
 
   #plan(topic: CatalogTopic): MergedSearch {
     const streams = new Set<string>();
-    const found = endOfTick(this.#timers).then(() => {
-      this.#open.delete(topic);
-      return this.#search(topic, [...streams]);
-    });
-    return { streams, found };
+    const begun = endOfTick(this.#timers).then(() => this.#open.delete(topic));
+    return { streams, begun, found: begun.then(() => this.#search(topic, [...streams])) };
   }
 }
 

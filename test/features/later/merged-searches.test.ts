@@ -25,7 +25,7 @@ function setUp() {
   });
   const endTick = async () => {
     for (const run of due.splice(0)) run();
-    await Promise.resolve();
+    await new Promise((resolve) => setImmediate(resolve));
   };
   return { searches, begun, endTick, delayed };
 }
