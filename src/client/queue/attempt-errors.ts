@@ -33,7 +33,8 @@ export function unclearWait(reason: string): Reject {
   return new Reject(
     `The job ${reason}, but its handler has continued. If the wait has lost a race, pass it directly to ` +
       'Promise.race(), or move all other asynchronous work of the handler into steps. If the handler has caught the ' +
-      'error of the wait, rethrow that error, and use Promise.all() instead of Promise.allSettled().',
+      'error of the wait, rethrow that error, and use Promise.all() instead of Promise.allSettled(). Await a step that asks for ' +
+      'an answer before you begin the wait.',
   );
 }
 
@@ -47,7 +48,8 @@ export function callAfterFailure(call: string, failure: Failure): Reject {
 export function callInsideStep(call: string, step: string): Reject {
   return new Reject(
     `Step ${JSON.stringify(step)} has called ${call}, but steps cannot be nested. Call that function directly from the ` +
-      'handler, as in await work() instead of await job.step(name, work).',
+      'handler, as in await work() instead of await job.step(name, work). Do not share a pool of callbacks between a ' +
+      'step and its handler either.',
   );
 }
 

@@ -212,6 +212,33 @@ test.each<[string, (job: Job<number, unknown>) => Promise<unknown>]>([
   expect((await queue.getJob(id))?.steps?.map((entry) => entry.kind)).toEqual(['attempt']);
 });
 
+test('a late refusal still runs the `finally` of its branch', async () => {
+  const { work, step, reaches } = await scene();
+  const released = Promise.withResolvers<void>();
+  work((job) => {
+    const twice = (name: string, ms: number) => step(job, name, { ms }).then(() => step(job, `${name} again`));
+    return Promise.all([
+      step(job, 'card', { fails: 9 }),
+      twice('fast', 100),
+      twice('slow', 40_000).finally(released.resolve),
+    ]);
+  });
+  await released.promise;
+  await reaches('dead');
+});
+
+test('a step that follows a wait which the handler awaits only later is refused', async () => {
+  const { work, step, failures, reaches } = await scene();
+  work(async (job) => {
+    const approval = job.waitFor('approval');
+    await pause(1_000);
+    await step(job, 'ask');
+    await approval;
+  });
+  await reaches('dead');
+  expect(String(failures)).toContain('Await a step that asks for an answer');
+});
+
 test('a step that other work delays until its job waits is reported', async () => {
   const { work, step, effects, reaches } = await scene();
   const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
