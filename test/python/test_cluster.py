@@ -61,7 +61,15 @@ def test_workers_of_both_languages_lose_no_job_when_one_of_each_and_a_leader_are
         victims = [start(PYTHON, "hang"), start(TYPESCRIPT, "hang")]
         eventually(lambda: all(jobs() for _, jobs in victims))
         survivors = [start(PYTHON, "work"), start(TYPESCRIPT, "work")]
-        eventually(lambda: all(jobs() for _, jobs in survivors))
+        probes = []
+
+        def are_both_working():
+            # One survivor can finish the whole backlog before the other one has started.
+            probes.append(f"probe-{len(probes)}")
+            client.append(topic, probes[-1], key="Zoë 0")
+            return all(jobs() for _, jobs in survivors)
+
+        eventually(are_both_working)
         for number in range(500):
             if number == 100:
                 kill_leader()
@@ -70,7 +78,7 @@ def test_workers_of_both_languages_lose_no_job_when_one_of_each_and_a_leader_are
             client.append(topic, f"py-{number}", key=f"Zoë {number % 50}")
         eventually(lambda: is_settled(client, topic))
 
-    expected = [f"{language}-{number}" for language in ("py", "ts") for number in range(500)]
+    expected = [f"{language}-{number}" for language in ("py", "ts") for number in range(500)] + probes
     assert {job for _, jobs in survivors for job in jobs()} == set(expected)
     assert all(any(job.startswith("py") for job in jobs()) for _, jobs in survivors)
     records = [record for partition in range(3) for record in client.read(topic, partition)]
