@@ -14,6 +14,9 @@ import { type LockParts, withPromotionLock } from './promotion.ts';
 import { raiseSourceTokens } from './source-tokens.ts';
 import { clusterIdOf, currentTopicsOf, isCopy, isWanted } from './topics.ts';
 
+/** Only the target knows the fork. Kafka's consumers would skip any records between the fork and the tails. */
+const RESET_READERS = 'if the target has promoted a copy that lagged, reset each reader that has saved an offset there';
+
 /** The demoted topics among `patterns`, except those that have become copies. */
 export async function demotedIn(source: Client, patterns: readonly string[]): Promise<readonly TopicInfo[]> {
   const topics = [...(await currentTopicsOf(source)).values()];
@@ -67,6 +70,7 @@ export async function reinstateUnchecked(
     if (await hasFeatureLevel(source, TOKEN_FLOOR_LEVEL)) await raiseSourceTokens(source, handedOver[0]!.name);
     return await endDemotions(source, topics);
   }
+  report.info(RESET_READERS);
   await concurrently(handedOver, (topic) => skipOffsets(source, topic).catch(ignoring('TOPIC_NOT_FOUND')));
   const skipped = topics.map((topic) => (isHandedOver(topic) ? withDemotion(topic, topic.demotion) : topic));
   await endDemotions(source, skipped);

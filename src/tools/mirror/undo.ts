@@ -1,17 +1,19 @@
 /**
  * Prepares the source for applications that return from a promoted or restored topic, whose records are given up.
  *
- * - The tokens of the source rise above those of the target.
- * - If the source was demoted, the target has continued at its tails, so the source skips the offsets of the target.
- * - Otherwise the target has skipped offsets, and the source continues at its own. It may be in use, and may have
- *   records above the fork, so no gap at its tails would lead a reader of the target back to the fork.
+ * - An undo always needs a --discard-from flag. A restored topic without records of its own only seeds a copy.
+ * - Every undo raises the tokens of the source above those of the target.
+ * - If the source is demoted and ends at the fork, the target may have continued at its tails, so the source skips the
+ *   offsets of the target.
+ * - Otherwise the source continues at its own offsets. It has records above the fork, or may get some, so no gap at its
+ *   tails would lead a reader of the target back to the fork.
  *
  * The takeover (adoption.ts) erases the evidence of the promotion only afterward, so a crash repeats these steps.
  */
 import type { Client, TopicInfo } from '../../client/index.ts';
 import { LOST_OFFSETS_LEVEL, TOKEN_FLOOR_LEVEL } from '../../protocol/feature-level.ts';
-import { followsLoss, isSameTimeline, LogError } from '../../protocol/index.ts';
-import { demotionObstacle, isHandedOver, skipOffsets } from '../copy/demotion.ts';
+import { followsLoss, isSameTimeline } from '../../protocol/index.ts';
+import { isHandedOver, skipOffsets } from '../copy/demotion.ts';
 import { canSkipOffsets, hasFeatureLevel } from '../copy/level-check.ts';
 import { OFFSETS_SKIP } from '../copy/new-offsets.ts';
 import { raiseSourceTokens } from './source-tokens.ts';
@@ -21,9 +23,31 @@ interface UndoParts {
   readonly target: Client;
 }
 
-/** What the operator is told before agreeing. @param topic The topic in the source. */
-export function undoNoticeOf(topic: TopicInfo): string {
-  if (isHandedOver(topic)) return `In the source, ${OFFSETS_SKIP}.`;
+export interface Undo {
+  readonly skipsOffsets: boolean;
+  readonly targetTails: readonly number[];
+}
+
+/** Where the two sides of a partition diverge. */
+export interface Fork {
+  readonly partition: number;
+  /** The source has had every record of the target below this offset. */
+  readonly common: number;
+  readonly sourceTail: number;
+  readonly targetTail: number;
+}
+
+/** @param topic The topic in the source. */
+export function planUndo(topic: TopicInfo, forks: readonly Fork[]): Undo {
+  return {
+    skipsOffsets: isHandedOver(topic) && forks.every(({ common, sourceTail }) => common === sourceTail),
+    targetTails: forks.map(({ targetTail }) => targetTail),
+  };
+}
+
+/** What the operator is told before agreeing. */
+export function undoNoticeOf({ skipsOffsets }: Undo): string {
+  if (skipsOffsets) return `In the source, ${OFFSETS_SKIP}.`;
   return 'The source keeps its offsets, so reset each reader that has saved an offset of the target.';
 }
 
@@ -34,10 +58,14 @@ export function undoneNoticeOf(topic: TopicInfo): string {
 }
 
 /** Says why the feature levels do not allow the undo, if so. */
-export async function undoObstacle({ source, target }: UndoParts, topic: TopicInfo): Promise<string | undefined> {
+export async function undoObstacle(
+  { source, target }: UndoParts,
+  topic: TopicInfo,
+  undo: Undo,
+): Promise<string | undefined> {
   const what = `Undoing the promotion of topic "${topic.name}" needs feature level`;
   const upgrade = 'Upgrade the nodes, and run `logdrive cluster upgrade`';
-  if (isHandedOver(topic)) {
+  if (undo.skipsOffsets) {
     if ((await canSkipOffsets(source)) && (await canSkipOffsets(target))) return undefined;
     const remedy = `${upgrade}, or run \`logdrive mirror reinstate --force --keep-offsets\` first.`;
     return `${what} ${LOST_OFFSETS_LEVEL} in both clusters, or the source would reuse the target's offsets. ${remedy}`;
@@ -47,26 +75,11 @@ export async function undoObstacle({ source, target }: UndoParts, topic: TopicIn
   return `${what} ${TOKEN_FLOOR_LEVEL} in the source, or fencing tokens would go back. ${upgrade} there.`;
 }
 
-/** Runs before the target is demoted. @throws LogError FORBIDDEN if the source would refuse prepareSource(). */
-export async function expectMayPrepare(parts: UndoParts, topic: TopicInfo): Promise<void> {
-  // Only an attempt shows whether the caller may raise the tokens.
-  if (!isHandedOver(topic)) return await raiseTokens(parts, topic);
-  const obstacle = await demotionObstacle(parts.source, topic.name);
-  if (obstacle === undefined) return;
-  const what = `Topic "${topic.name}" must skip the offsets of the target in the source.`;
-  throw new LogError('FORBIDDEN', `${what} ${obstacle}`, { outcome: 'none' });
-}
-
-/** @param copy The demoted topic of the target. @param targetTails Its final tails. */
-export async function prepareSource(
-  parts: UndoParts,
-  topic: TopicInfo,
-  copy: TopicInfo,
-  targetTails: readonly number[],
-): Promise<void> {
-  if (!isHandedOver(topic)) return await raiseTokens(parts, topic);
+/** @param copy The demoted topic of the target, whose tails are final. */
+export async function prepareSource(parts: UndoParts, topic: TopicInfo, copy: TopicInfo, undo: Undo): Promise<void> {
+  await raiseTokens(parts, topic);
   // A takeover that keeps failing must not fill the history of the source.
-  if (!hasSkipped(topic, copy, targetTails)) await skipOffsets(parts.source, topic);
+  if (undo.skipsOffsets && !hasSkipped(topic, copy, undo.targetTails)) await skipOffsets(parts.source, topic);
 }
 
 /** Whether an earlier attempt has started a timeline in the source above all offsets of the target. */
@@ -78,6 +91,7 @@ function hasSkipped(topic: TopicInfo, copy: TopicInfo, targetTails: readonly num
   return last.resumesAt > Math.max(...targetTails, ...inTarget.map(({ resumesAt = 0 }) => resumesAt));
 }
 
-async function raiseTokens({ source, target }: UndoParts, { name }: TopicInfo): Promise<void> {
+/** @throws LogError FORBIDDEN unless the caller is an administrator of the source. */
+export async function raiseTokens({ source, target }: UndoParts, { name }: TopicInfo): Promise<void> {
   if (await hasFeatureLevel(target, TOKEN_FLOOR_LEVEL)) await raiseSourceTokens(source, name);
 }

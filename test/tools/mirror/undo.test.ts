@@ -6,7 +6,7 @@ import { LogError } from '../../../src/protocol/index.ts';
 import { setDemotion, skipOffsets } from '../../../src/tools/copy/demotion.ts';
 import { demotedIn, reinstate, reinstateUnchecked } from '../../../src/tools/mirror/reinstatement.ts';
 import { switchOver } from '../../../src/tools/mirror/switch.ts';
-import { atOldLevel, copy, Death, intercepted, Mirror, QUICK, Region, until, withoutDemotions } from './support.ts';
+import { atOldLevel, copy, Death, intercepted, Mirror, QUICK, Region, until } from './support.ts';
 
 const SILENT = { info: () => undefined, log: () => undefined, warn: () => undefined };
 
@@ -34,6 +34,19 @@ async function flagsOf(): Promise<readonly string[]> {
 
 async function force(source: Client = eu.client, keepsOffsets = false): Promise<void> {
   await reinstateUnchecked(source, await demotedIn(eu.client, ['*']), keepsOffsets, SILENT);
+}
+
+/** A client with the documented permissions of a mirror, which lack `admin`. */
+function withoutAdmin(client: Client): Client {
+  return intercepted(client, (_, [operation], call) =>
+    operation === 'raiseFencingTokens' ? Promise.reject(new LogError('FORBIDDEN')) : call(),
+  );
+}
+
+/** Leaves the source as a switch does that is killed after its demotion. */
+async function demote(): Promise<void> {
+  const { clusterId } = await us.admin.cluster();
+  await setDemotion(eu.client, await eu.admin.describeTopic('orders'), { reason: 'switch', clusterId: clusterId! });
 }
 
 function bothSides(): Parameters<typeof reinstate>[0] & typeof SILENT {
@@ -97,8 +110,18 @@ describe('giving up a switch', () => {
     await reinstateAndCopy();
   });
 
+  test('by an undo raises the tokens, although an earlier attempt has skipped the offsets', async () => {
+    await skipOffsets(eu.client, await eu.admin.describeTopic('orders'));
+    const discarded = await flagsOf();
+    await us.admin.run('raiseFencingTokens', {});
+    token = await us.lockToken();
+    await copy(eu, us, ['orders'], { discarded });
+    expect((await eu.admin.describeTopic('orders')).timelines).toHaveLength(2);
+    await reinstateAndCopy();
+  });
+
   test.for([
-    ['must skip the offsets', { source: withoutDemotions }],
+    ['an administrator of the source', { source: withoutAdmin }],
     ['level 17 in both clusters', { source: atOldLevel }],
     ['level 17 in both clusters', { target: atOldLevel }],
   ] as const)('by an undo leaves the target writable if it is refused: %s', async ([reason, options]) => {
@@ -130,6 +153,81 @@ describe('giving up a switch', () => {
     await force(atOldLevel(eu.client), true);
     expect(await append(eu, 'new')).toBe(2);
   });
+});
+
+describe('a forced reinstatement, if the copy was never promoted,', () => {
+  let delayedId: string;
+
+  beforeEach(async () => {
+    await eu.admin.createTopic({ name: 'mail' });
+    await eu.append('mail', 'm0');
+    delayedId = await eu.appendLater('mail', 'reminder');
+    await eu.admin.ensureQueue({ topic: 'mail', name: 'send', deadLetters: false, from: 'earliest' });
+    await copy(eu, us, ['mail']);
+    await setDemotion(eu.client, await eu.admin.describeTopic('mail'), { reason: 'switch', clusterId: 'us' });
+    await force();
+  });
+
+  async function expectStateKept(): Promise<void> {
+    await us.promote(['mail']);
+    expect(await us.delayedIds('mail')).toEqual([delayedId]);
+    expect(await us.queues('mail')).toEqual(['send']);
+  }
+
+  test('keeps the state of the copy until the next round', async () => {
+    await eu.append('mail', 'm1');
+    {
+      const source = (client: Client): Client =>
+        intercepted(client, (method, [operation], call) =>
+          /^export/.test(method === 'run' ? String(operation) : method)
+            ? Promise.reject(new LogError('TIMEOUT'))
+            : call(),
+        );
+      await using _mirror = new Mirror(eu, us, { source });
+      await until('the new record', async () => (await us.values('mail')).join() === 'm0,m1');
+    }
+    await expectStateKept();
+  });
+
+  test('leaves the copy as it is below feature level 17', async () => {
+    {
+      await using mirror = new Mirror(eu, us, { target: atOldLevel });
+      await mirror.logged('The target needs feature level 17');
+    }
+    await expectStateKept();
+  });
+});
+
+test('giving up the promotion of a lagging copy keeps the offsets of a demoted source', async () => {
+  await copy(eu, us, ['orders']);
+  await append(eu, 'a2');
+  await demote();
+  await us.promote();
+  const saved = (await append(us, 'lost')) + 1;
+  const token = await us.lockToken();
+  {
+    await using mirror = new Mirror(eu, us);
+    await mirror.logged('reset each reader that has saved an offset of the target');
+  }
+  await using mirror = new Mirror(eu, us, { discarded: await flagsOf() });
+  await mirror.logged('is a copy again: run mirror reinstate');
+  await reinstate(bothSides(), await demotedIn(eu.client, ['*']));
+  expect(await append(eu, 'a3')).toBe(3);
+  const read = eu.client.topic('orders').read({ partition: 0, from: { offset: saved } });
+  await expect(read).rejects.toMatchObject({ code: 'OUT_OF_RANGE' });
+  expect(await eu.lockToken()).toBeGreaterThan(token);
+});
+
+test.for([
+  ['a mirror', withoutAdmin],
+  ['an administrator', (client: Client) => client],
+] as const)('%s takes over a restored topic that was never written, and keeps the tokens', async ([, source]) => {
+  await copy(eu, us, ['orders']);
+  await us.admin.promoteTopic('orders', { forgetSource: true });
+  await append(eu, 'a2');
+  await copy(eu, us, ['orders'], { source });
+  expect(await us.values('orders')).toEqual(['a0', 'a1', 'a2']);
+  expect(await eu.lockToken()).toBeLessThan(1_000);
 });
 
 test('a skip starts no timeline if the topic is reinstated before it', async () => {
