@@ -33,8 +33,7 @@ export function unclearWait(reason: string): Reject {
   return new Reject(
     `The job ${reason}, but its handler has continued. If the wait has lost a race, pass it directly to ` +
       'Promise.race(), or move all other asynchronous work of the handler into steps. If the handler has caught the ' +
-      'error of the wait, rethrow that error, and use Promise.all() instead of Promise.allSettled(). Await a step that asks for ' +
-      'an answer before you begin the wait.',
+      'error of the wait, rethrow that error, and use Promise.all() instead of Promise.allSettled().',
   );
 }
 

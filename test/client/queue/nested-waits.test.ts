@@ -133,12 +133,14 @@ test.each<[string, Flow]>([
   expect([results, failures]).toEqual([[], [expect.stringContaining('rethrow that error')]]);
 });
 
-test('a single wait with a slow catch is refused at the next step, which may be the one that asks', async () => {
+test('a single wait with a slow catch keeps waiting, without failing or spinning', async () => {
   const swallow = vi.fn(() => pause(20));
-  const { results, failures, reaches } = await scene((job) => job.waitFor('bob').catch(swallow));
-  await reaches('dead');
-  expect([swallow.mock.calls.length, results]).toEqual([1, []]);
-  expect(failures).toEqual([expect.stringContaining('rethrow that error')]);
+  const { queue, id, results, failures, reaches } = await scene((job) => job.waitFor('bob').catch(swallow));
+  await pause(30_000);
+  expect(await reaches('postponed')).toMatchObject({ error: 'waits for "bob"', attempts: [] });
+  expect([swallow.mock.calls.length, results, failures]).toEqual([1, [], []]);
+  await queue.answer(id, 'bob', 'bob');
+  await reaches('completed');
 });
 
 test.each(RACES)('%s is refused if work outside of steps follows', async (_, flow) => {

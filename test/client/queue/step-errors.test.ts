@@ -227,23 +227,19 @@ test('a late refusal still runs the `finally` of its branch', async () => {
   await reaches('dead');
 });
 
-test('a step that follows a wait which the handler awaits only later is refused', async () => {
-  const { work, step, failures, reaches } = await scene();
-  work(async (job) => {
-    const approval = job.waitFor('approval');
-    await pause(1_000);
-    await step(job, 'ask');
-    await approval;
-  });
-  await reaches('dead');
-  expect(String(failures)).toContain('Await a step that asks for an answer');
-});
-
-test('a step that other work delays until its job waits is reported', async () => {
+test.each<[string, (approval: Promise<unknown>, ask: Promise<unknown>) => Promise<unknown>]>([
+  ['beside it', (approval, ask) => Promise.all([approval, ask])],
+  ['before it is awaited', (approval, ask) => ask.then(() => approval)],
+])('a step that other work delays until its job waits is reported: %s', async (_, combine) => {
   const { work, step, effects, reaches } = await scene();
   const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   onTestFinished(() => write.mockRestore());
-  work((job) => Promise.all([job.waitFor('approval'), pause(1_000).then(() => step(job, 'ask'))]));
+  work((job) =>
+    combine(
+      job.waitFor('approval'),
+      pause(1_000).then(() => step(job, 'ask')),
+    ),
+  );
   await reaches('postponed');
   await eventually(() => write.mock.calls.join().includes('Step "ask" does not run'), { what: 'the warning' });
   expect(effects).toEqual([]);
