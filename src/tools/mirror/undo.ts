@@ -45,13 +45,13 @@ export function planUndo(topic: TopicInfo, forks: readonly Fork[]): Undo {
   };
 }
 
-/** What the operator is told before agreeing. */
+/** The notice that the operator gets before confirming. */
 export function undoNoticeOf({ skipsOffsets }: Undo): string {
   if (skipsOffsets) return `In the source, ${OFFSETS_SKIP}.`;
   return 'The source keeps its offsets, so reset each reader that has saved an offset of the target.';
 }
 
-/** What the operator is told afterward. */
+/** The notice that the operator gets afterward. */
 export function undoneNoticeOf(topic: TopicInfo): string {
   const step = isHandedOver(topic) ? 'run mirror reinstate, and then start' : 'start';
   return `topic "${topic.name}" is a copy again: ${step} its applications in the source`;
