@@ -16,8 +16,11 @@ export async function addJob(store: Store, job: StoredJob, chars?: number): Prom
 export async function enqueue(store: Store, record: JobRecord, chars?: number, onStored?: OnStored): Promise<string> {
   const job = record.value;
   let { id: ref, isNew, wasTaken } = await store.appender.append(record, chars);
-  if (wasTaken && (await freeIfGone(store, ref, job)))
+  if (wasTaken && (await freeIfGone(store, ref, job))) {
+    const holder = ref;
     ({ id: ref, isNew } = await store.appender.append(record, chars));
+    if (ref === holder && job.opts.jobId) store.warnings.onExpiredId();
+  }
   const jobId = store.ids.idOf(ref, job);
   if (job.opts.jobId) jobOffsets.set(job.opts, offsetOf(ref));
   if (isNew) onStored?.(jobId);

@@ -18,7 +18,7 @@ import * as changes from './changes.ts';
 import { release, standingOf } from './claims.ts';
 import { limitOf } from './limiter.ts';
 import { countsOf, countsPerPriority, pageOf } from './lists.ts';
-import { describeJob, findJob, stateOf } from './lookup.ts';
+import { describeJob, findAskedJob, findJob, stateOf } from './lookup.ts';
 import { add, addAll, newJobOf, type OnAdded } from './new-jobs.ts';
 import { durationOf, numberOf, withoutInfinity } from './numbers.ts';
 import { persist } from './outages.ts';
@@ -135,7 +135,7 @@ export class Backend extends WithoutFlows implements IQueueBackend {
 
   getJobLogs(id: string, start: number, end: number, asc: boolean): Promise<{ logs: string[]; count: number }> {
     return this.run(async (store) => {
-      const job = await findJob(store, id);
+      const job = await findAskedJob(store, id);
       const rows = job === undefined ? [] : await store.journals.logs(job.job);
       return { logs: rangeOf(asc ? rows : rows.reverse(), start, end), count: rows.length };
     });
@@ -266,13 +266,13 @@ export class Backend extends WithoutFlows implements IQueueBackend {
     const listed = this.#listed.get(id);
     if (listed !== undefined) return listed;
     return await this.run(async (store) => {
-      const job = await findJob(store, id);
+      const job = await findAskedJob(store, id);
       return job && (await describeJob(store, job));
     });
   }
 
   async getState(id: string): Promise<JobState | 'unknown'> {
-    const job = await this.run((store) => findJob(store, id));
+    const job = await this.run((store) => findAskedJob(store, id));
     return job === undefined ? 'unknown' : stateOf(job);
   }
 

@@ -27,7 +27,7 @@ import type { ListedJob } from '../client/index.ts';
 import { enqueue, type OnStored } from './adding.ts';
 import type { Cell } from './cells.ts';
 import { hasCode, unless } from './errors.ts';
-import { dropQueued, type FoundJob, inspect, isQueued, statusOf } from './lookup.ts';
+import { checkReplaced, dropQueued, type FoundJob, inspect, isQueued, statusOf } from './lookup.ts';
 import { recordOf, type StoredJob } from './records.ts';
 import type { Store } from './store.ts';
 import { sleep } from './timing.ts';
@@ -90,6 +90,13 @@ export async function standingOf(store: Store, id: string): Promise<Standing> {
   if (hasExpired()) return { cell };
   const isInUse = holder ? isQueued(holder) || holder.state === 'running' : Date.now() < claim.atMs + UNUSED_MS;
   return claim.untilMs !== undefined || isInUse ? { cell, claim, ...(holder && { holder }) } : { cell };
+}
+
+/** Warns if the job of an open claim was stored so late that another call has given the claim to its own job. */
+export async function checkLateJob(store: Store, id: string, { name, atMs }: Claim): Promise<void> {
+  if (Date.now() - atMs < PATIENCE_MS) return;
+  const present = await store.cells.get<Claim>(CLAIMS + id);
+  if (present !== undefined && present.name !== name) store.warnings.onStalledAdd();
 }
 
 /** Waits briefly for the writer of a claim to store its job. @returns false if that writer seems dead. */
@@ -184,7 +191,10 @@ async function readClaim(store: Store, id: string): Promise<Cell<Claim>> {
     if (await yieldTo(claim)) continue;
     const found = (await inspect(store, { name: claim.name }))?.job;
     if (found !== undefined && found !== claim.pending.namesake) await conclude(store, cell.name, claim, found);
-    else await unless(fulfill(store, cell.name, claim), ...REFUSALS);
+    else {
+      store.warnings.onStalledAdd();
+      await unless(fulfill(store, cell.name, claim), ...REFUSALS);
+    }
   }
 }
 
@@ -204,7 +214,7 @@ async function fulfill(store: Store, cell: string, claim: Claim, onStored?: OnSt
 async function conclude(store: Store, cell: string, claim: Claim, ref: string | undefined): Promise<void> {
   const { replaces, earlier } = claim.pending!;
   // The replaced job may have become due since the claim was assigned.
-  if (ref && replaces) await dropQueued(store, replaces);
+  if (ref && replaces && !(await dropQueued(store, replaces))) await checkReplaced(store, replaces);
   await store.cells.update<Claim>(cell, (now) => {
     if (now?.name !== claim.name || now.atMs !== claim.atMs) return now;
     return ref === undefined ? earlier : { ...now, ref, pending: undefined };

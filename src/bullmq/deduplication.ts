@@ -1,9 +1,9 @@
 /** Adds a job with the option `deduplication`. Each attempt acts on one reading of its claim; see claims.ts. */
 
 import { announceJob } from './adding.ts';
-import { assign, CLAIMS, type Claim, randomName, type Standing, standingOf, yieldTo } from './claims.ts';
+import { assign, CLAIMS, type Claim, checkLateJob, randomName, type Standing, standingOf, yieldTo } from './claims.ts';
 import { unless } from './errors.ts';
-import { findJob } from './lookup.ts';
+import { checkReplaced, findJob } from './lookup.ts';
 import { durationOf, numberOf } from './numbers.ts';
 import { jobOffsets, recordOf, type StoredJob } from './records.ts';
 import type { Store } from './store.ts';
@@ -62,7 +62,10 @@ async function suppress(store: Store, job: StoredJob, { cell, claim, holder }: S
 /** @returns the id of the job, or undefined if the claim must be read again. */
 async function addAssigned(store: Store, job: StoredJob, standing: Standing): Promise<string | undefined> {
   const { cell, claim, holder } = standing;
-  if (claim !== undefined && holder === undefined && (await yieldTo(claim))) return undefined;
+  if (claim !== undefined && holder === undefined) {
+    if (await yieldTo(claim)) return undefined;
+    store.warnings.onStalledAdd();
+  }
   const replaced = holder?.state === 'postponed' ? holder : undefined;
   const announce = replaced && ((id: string) => announceReplacement(store, job, id, replaced.id));
   const pending = { job, replaces: replaced?.job, earlier: claim };
@@ -79,7 +82,7 @@ async function addOpenly(
   { cell, claim: old, holder: replaced }: Standing,
   rivals: Set<string>,
 ): Promise<string | undefined> {
-  const { extend, replace } = job.opts.deduplication!;
+  const { id: deduplicationId, extend, replace } = job.opts.deduplication!;
   const atMs = Date.now();
   const untilMs = replaced ? expiryOf(job, old) : (extend && expiryOf(job)) || (old?.untilMs ?? expiryOf(job));
   const claim = { name: randomName(), atMs, ...old, untilMs };
@@ -96,6 +99,12 @@ async function addOpenly(
   }
   if (isNew && (keepNameMs > 0 || (replaced && hasChanged))) {
     await store.cells.update<Claim>(cell.name, (now) => (now?.name === claim.name ? { ...claim, ref } : now));
+  }
+  if (isNew) {
+    // The job is stored, so a failed check must not fail the call.
+    await (replaced ? checkReplaced(store, replaced.job) : checkLateJob(store, deduplicationId, claim)).catch(
+      store.report,
+    );
   }
   const id = store.ids.automaticIdOf(ref);
   if (replaced) announceReplacement(store, job, id, replaced.id);

@@ -4,7 +4,7 @@
  */
 import type { Job } from 'bullmq';
 import { hasCode, missingJob } from './errors.ts';
-import { describeJob, findJob } from './lookup.ts';
+import { describeJob, findAskedJob, findJob } from './lookup.ts';
 import { persist } from './outages.ts';
 import { jobOffsets } from './records.ts';
 import type { Store } from './store.ts';
@@ -20,7 +20,7 @@ const POLL_MS_MAX = 15_000;
 const EVENT_MS = 2_000;
 
 export async function outcomeOf(store: Store, id: string): Promise<Outcome> {
-  const job = await findJob(store, id);
+  const job = await findAskedJob(store, id);
   if (job === undefined) return [MISSING, missingJob(id, 'isFinished').message];
   if (job.state !== 'completed' && job.state !== 'dead') return [UNFINISHED, ''];
   const { returnvalue = 'null', failedReason } = await describeJob(store, job);

@@ -17,6 +17,7 @@ import type { StoredJob } from './records.ts';
 import { Retention } from './retention.ts';
 import { DAY_MS, type Report } from './timing.ts';
 import { Turns } from './turns.ts';
+import { Warnings } from './warnings.ts';
 
 export interface Store {
   readonly client: Client;
@@ -34,6 +35,7 @@ export interface Store {
   readonly limiter: Limiter;
   readonly turns: Turns;
   readonly active: ActiveJobs;
+  readonly warnings: Warnings;
   /** Aborts when the last object of the queue has closed. */
   readonly closed: AbortSignal;
   /** Emits the failure of background work as an `error` event. */
@@ -79,6 +81,7 @@ export async function openStore(client: Client, topic: string, closed: AbortSign
     limiter: new Limiter(cells, report),
     turns: new Turns(),
     active: new ActiveJobs(),
+    warnings: new Warnings(topic),
     closed,
     report,
     keptHouseMs: 0,

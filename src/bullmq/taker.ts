@@ -214,6 +214,7 @@ export class Taker {
     };
     await this.#store.journals.note(lease.id, notes);
     Object.assign(json, notes);
+    if (json.opts.deduplication?.keepLastIfActive && !isSpent) this.#store.warnings.onStalledKeeper(lease.id);
     if (this.#stalled.length < STALLED_MAX) this.#stalled.push(json.id);
     this.#store.events.emit('waiting', { jobId: json.id, prev: 'active' });
     this.#store.events.emit('stalled', { jobId: json.id });

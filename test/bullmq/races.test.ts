@@ -1,6 +1,7 @@
 /** Calls that overlap, and state that a restore or an operator has left inconsistent. */
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { JobsOptions } from 'bullmq';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { Appender } from '../../src/bullmq/appender.ts';
 import { Backend } from '../../src/bullmq/backend.ts';
@@ -12,7 +13,7 @@ import { Retention } from '../../src/bullmq/retention.ts';
 import type { Scheduler } from '../../src/bullmq/schedulers.ts';
 import { collect } from '../../src/bullmq/sequences.ts';
 import { Turns } from '../../src/bullmq/turns.ts';
-import { type Admin, LogError } from '../../src/client/index.ts';
+import { type Admin, LogError, nodePlatform } from '../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 import { block } from '../support/virtual/block.ts';
 import { Application, HOUR_MS, namesOf, TOKEN, until } from './scenarios/application.ts';
@@ -248,6 +249,64 @@ test.for([true, false])('a job that becomes due while it is replaced is dropped 
   });
   await add('new', HOUR_MS);
   expect(namesOf(await app.queue.getJobs())).toEqual(['new']);
+});
+
+/** Runs `meanwhile` before the next job is stored. */
+function beforeAppend(meanwhile: () => Promise<unknown>): void {
+  const { append } = Appender.prototype;
+  vi.spyOn(Appender.prototype, 'append').mockImplementationOnce(function (this: Appender, ...args) {
+    return meanwhile().then(() => append.apply(this, args));
+  });
+}
+
+test.for([true, false])('a replacement warns only if the earlier job has started (jobId: %s)', async (hasId) => {
+  const warn = vi.spyOn(nodePlatform, 'warn').mockReturnValue();
+  const add = (name: string, delay: number): Promise<unknown> =>
+    app.queue.add(name, {}, { ...(hasId && { jobId: name }), delay, deduplication: { id: 'x', replace: true } });
+  await add('first', HOUR_MS);
+  await add('old', 500);
+  expect(warn).not.toHaveBeenCalled();
+  beforeAppend(() => app.take());
+  await add('new', HOUR_MS);
+  expect(namesOf(await app.queue.getJobs()).sort()).toEqual(['new', 'old']);
+  expect(warn.mock.calls).toEqual([[expect.stringMatching(/"bull.mails" started.*both jobs can run/)]]);
+});
+
+test('a replacement that outlasts its ttl either drops the earlier job or warns', async () => {
+  const warn = vi.spyOn(nodePlatform, 'warn').mockReturnValue();
+  const opts = { delay: HOUR_MS, deduplication: { id: 'x', ttl: 1_000, replace: true } };
+  await app.queue.add('old', {}, opts);
+  beforeAppend(() => sleep(3_000));
+  await app.queue.add('new', {}, opts);
+  expect(warn).toHaveBeenCalledTimes((await app.queue.getDelayedCount()) - 1);
+});
+
+test.for<[string, JobsOptions, JobsOptions, number]>([
+  ['an assigned claim', { jobId: 'slow' }, {}, 20_000],
+  ['an open claim', {}, { jobId: 'other' }, 20_000],
+  ['an unused claim', {}, {}, 70_000],
+])('an add() that stalls with %s causes a warning if another call takes over', async ([, slow, other, stallMs]) => {
+  const warn = vi.spyOn(nodePlatform, 'warn').mockReturnValue();
+  beforeAppend(() => sleep(stallMs));
+  await app.queue.add('alone', {}, { deduplication: { id: 'alone' } });
+  expect(warn).not.toHaveBeenCalled();
+  const deduplication = { id: 'x' };
+  beforeAppend(async () => {
+    await sleep(stallMs);
+    await app.producer().add('other', {}, { ...other, deduplication });
+    // The stalled process may die before it can warn.
+    expect(warn).toHaveBeenCalledTimes(stallMs < 60_000 ? 1 : 0);
+  });
+  await app.queue.add('slow', {}, { ...slow, deduplication });
+  expect(warn).toHaveBeenCalledWith(expect.stringMatching(/stalled or died in queue "bull.mails"/));
+});
+
+test.for([true, false])('a stalled job causes a warning only with keepLastIfActive (%s)', async (keepLastIfActive) => {
+  const warn = vi.spyOn(nodePlatform, 'warn').mockReturnValue();
+  await app.queue.add('a', {}, { deduplication: { id: 'x', keepLastIfActive } });
+  await app.take({ lockDuration: 50 });
+  await app.take();
+  expect(warn.mock.calls.filter(([line]) => line.includes('has stalled'))).toHaveLength(Number(keepLastIfActive));
 });
 
 test('a failed job blocks its jobId after completed jobs have expired', async () => {
