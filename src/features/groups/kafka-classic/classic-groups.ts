@@ -22,6 +22,7 @@ import {
   type KafkaGroupRequest,
   type RequestOf,
 } from '../kafka-requests.ts';
+import type { KafkaGroupWarnings } from '../kafka-warnings.ts';
 import type { KnownTopics } from '../known-topics.ts';
 import {
   type Coordinator,
@@ -68,6 +69,7 @@ export interface ClassicGroupsParts {
   readonly metrics: Metrics;
   readonly machine: Coordinator;
   readonly topics: KnownTopics;
+  readonly warnings: KafkaGroupWarnings;
   nowMs(): number;
   /** The expiry of a group that a Kafka client creates. 0: none. */
   classicExpiryMs(): number;
@@ -119,7 +121,7 @@ export class ClassicGroups {
     const group = this.#groups.get(name) ?? this.#create(name);
     if (caller.signal.aborted && (kind === 'join' || kind === 'sync')) throw new LogError('DRAINING');
     // Before the next tick, a join would hide the old subscription, and a commit could reach a recreated topic.
-    if (kind === 'join' || kind === 'commit') dismissReadersOf(this.#deletedIdsOf(name), group);
+    if (kind === 'join' || kind === 'commit') this.#dismissReaders(name, group);
     switch (kind) {
       case 'join':
         return await this.#join(group, request, caller);
@@ -190,10 +192,24 @@ export class ClassicGroups {
    */
   dismissReadersOfDeletedTopics(): readonly number[] {
     return [...this.#groups].flatMap(([name, group]) => {
-      const deletedIds = this.#deletedIdsOf(name);
-      dismissReadersOf(deletedIds, group);
-      return group.hasPendingRemovals ? deletedIds : [];
+      this.#dismissReaders(name, group);
+      return group.hasPendingRemovals ? this.#deletedIdsOf(name) : [];
     });
+  }
+
+  /**
+   * Clients know topics by name, and would continue at their old offsets in a restored or recreated topic. A removed
+   * member joins again and reads the saved positions. A member whose subscription is unknown counts as a subscriber.
+   */
+  #dismissReaders(name: string, group: ClassicGroup): void {
+    const deletedIds = this.#deletedIdsOf(name);
+    if (deletedIds.length === 0) return;
+    const readers = group.members.filter(
+      ({ topics, topicIds }) => topics === undefined || deletedIds.some((id) => topicIds.has(id)),
+    );
+    if (readers.length === 0) return;
+    this.#parts.warnings.onDismissal(name, readers.length);
+    group.remove(readers, 'a topic was deleted');
   }
 
   /** Adds what only the memory has to the description of a stored group: the topics and partitions of its members. */
@@ -303,6 +319,7 @@ export class ClassicGroups {
     expectToActAs(member, caller);
     group.expectCommitter(request);
     const saves = this.#admit(request, member).map((row) => ({ ...row, term: 0, grant: 0, ifWas: undefined }));
+    this.#parts.warnings.onCommit(this.#stored(name), saves);
     if (saves.length > 0) await this.withExpiry(name, this.#parts.save(name, saves));
   }
 
@@ -313,7 +330,7 @@ export class ClassicGroups {
   claim(request: RequestOf<'claim'>, caller: KafkaGroupCaller): KafkaClaim {
     const { group: name, member } = request;
     const [group, stored] = [this.#groups.get(name) ?? this.#create(name), this.#stored(name)];
-    dismissReadersOf(this.#deletedIdsOf(name), group);
+    this.#dismissReaders(name, group);
     if (member !== '') {
       // The producer may have another user than the member.
       this.#expectReader(name, [group.find(request)!], caller);
@@ -436,18 +453,6 @@ export class ClassicGroups {
       return { member: id, instance, clientId: 'logdrive', host: '', ...blank, assignment: encodeAssignment(assigned) };
     });
   }
-}
-
-/**
- * Clients know topics by name, and would continue at their old offsets in a restored or recreated topic. A removed
- * member joins again and reads the saved positions. A member whose subscription is unknown counts as a subscriber.
- */
-function dismissReadersOf(deletedIds: readonly number[], group: ClassicGroup): void {
-  if (deletedIds.length === 0) return;
-  const readers = group.members.filter(
-    ({ topics, topicIds }) => topics === undefined || deletedIds.some((id) => topicIds.has(id)),
-  );
-  if (readers.length > 0) group.remove(readers, 'a topic was deleted');
 }
 
 /** A member whose subscription is unknown counts as a subscriber. */

@@ -24,6 +24,7 @@ import {
   type MemberClaim,
   type RequestOf,
 } from '../kafka-requests.ts';
+import type { KafkaGroupWarnings } from '../kafka-warnings.ts';
 import { CHANGE_FAILED, type GroupLeader } from '../logdrive-protocol/group-leader.ts';
 import {
   type Coordinator,
@@ -61,6 +62,7 @@ type GroupClaim = MemberClaim & { readonly group: string };
 export interface AssignedMembersParts extends PatternParts {
   readonly env: Env;
   readonly machine: Coordinator;
+  readonly warnings: KafkaGroupWarnings;
   appliedIndex(): number;
   /** The result is valid only until the next await. @throws LogError if the group has other consumers. */
   leaderOf(group: string): GroupLeader;
@@ -185,7 +187,9 @@ export class AssignedMembers {
     const hasLost = [...report.owned.keys.values()].some(
       (key) => subscribed.has(key.topicId) && grantOf(known, id, report.owned.index, key) === undefined,
     );
-    if (hasLost || mayConfuse(report, without(topicIds, stored.topics), topics)) {
+    const isConfused = mayConfuse(report, without(topicIds, stored.topics), topics);
+    if (isConfused) this.#parts.warnings.onDismissal(group, 1);
+    if (hasLost || isConfused) {
       await leaderOf(group).remove([id]);
       throw new KafkaGroupRefusal('fenced');
     }
@@ -271,6 +275,7 @@ export class AssignedMembers {
     const lost = request.rows.flatMap(({ topicId, partition }) =>
       claim.grantOf({ topicId, partition }) === undefined ? [{ topicId, partition }] : [],
     );
+    this.#parts.warnings.onCommit(group, saves);
     if (saves.length > 0) await this.#parts.save(group.name, id, saves);
     return { refused: lost.filter((key) => !isSkipped(key)), skipped: lost.filter(isSkipped) };
   }

@@ -1,6 +1,7 @@
 /**
  * Logs that the consumer on a connection has a wrong state, because Kafka's protocol cannot tell the consumer itself.
- * Each cause is logged once per connection and partition, and at most once a minute per client and topic.
+ * Each cause is logged at most once a minute per client and topic. A cause in the log of a partition is logged only
+ * once per connection.
  */
 import type { BrokerApi, ReadablePartition } from '../../../api/index.ts';
 import type { Env } from '../../../base/env.ts';
@@ -22,6 +23,12 @@ const MISSED_DELETIONS: Cause = {
   message: 'a Kafka consumer may have missed deletions, because compaction has removed their tombstones',
   advice: 'Rebuild its state, unless it has only reconnected during its first read.',
 };
+const DELETED_TOPIC: Cause = {
+  message: 'a Kafka consumer reads a topic that was deleted, so it can skip records of a new topic with that name',
+  advice: 'Restart it, and reset any offsets that it stores itself.',
+};
+/** How many topics a connection remembers by name. */
+const TOPICS_MAX = 1_000;
 
 interface FetchCall {
   readonly env: Pick<Env, 'clock'>;
@@ -38,6 +45,21 @@ interface Progress {
 
 export class StaleConsumer {
   readonly #progress = new WeakMap<object, Progress>();
+  /** The id that each topic had when the connection last got a page of it. */
+  readonly #topicIds = new Map<string, number>();
+
+  /** Notices a topic that was deleted and recreated between two fetches. */
+  onPage(call: FetchCall, read: PartitionRead, { topic, topicId, log }: ReadablePartition): void {
+    const known = this.#topicIds.get(topic);
+    if (known === topicId) return;
+    if (known !== undefined && read.offset > log.earliest) logCause(call, topic, DELETED_TOPIC);
+    if (known !== undefined || this.#topicIds.size < TOPICS_MAX) this.#topicIds.set(topic, topicId);
+  }
+
+  /** A consumer at offset 0 has no position that could be wrong in a new topic. */
+  onMissingTopic(call: FetchCall, { topic: { ref }, offset }: PartitionRead): void {
+    if (offset > 0) logCause(call, 'id' in ref ? `with id ${ref.id}` : shown(ref.name), DELETED_TOPIC);
+  }
 
   onFirstOffset({ env }: FetchCall, source: ReadablePartition): void {
     this.#progressIn(source).beganAtMs = env.clock.monotonicMs();
@@ -53,11 +75,11 @@ export class StaleConsumer {
     if (mayMissDeletions(page, read.offset, beganAgoMs)) this.#warn(call, source, MISSED_DELETIONS);
   }
 
-  #warn({ api, warnings, clientId }: FetchCall, source: ReadablePartition, cause: Cause): void {
+  #warn(call: FetchCall, source: ReadablePartition, cause: Cause): void {
     const { logged } = this.#progressIn(source);
     if (logged.has(cause)) return;
     logged.add(cause);
-    warnings.warn(api.caller, `Client ${shown(clientId)} reads topic ${source.topic}. ${cause.advice}`, cause.message);
+    logCause(call, source.topic, cause);
   }
 
   #progressIn({ log }: ReadablePartition): Progress {
@@ -66,4 +88,8 @@ export class StaleConsumer {
     this.#progress.set(key, progress);
     return progress;
   }
+}
+
+function logCause({ api, warnings, clientId }: FetchCall, topic: string, { advice, message }: Cause): void {
+  warnings.warn(api.caller, `Client ${shown(clientId)} reads topic ${topic}. ${advice}`, message);
 }

@@ -374,12 +374,13 @@ test('the successor of a static member gets no topic to which it has not subscri
 });
 
 test('a member that would take a recreated topic for the deleted one has to join again', async () => {
-  const { member, admin } = await begin();
+  const { member, admin, log } = await begin();
   const first = await member('a').settle();
   await admin.deleteTopic('orders');
   await admin.createTopic({ name: 'orders' });
   expect([await first.commit(0, 9), await first.beat()]).toEqual([STALE_MEMBER_EPOCH, FENCED_MEMBER_EPOCH]);
   expect((await member('a').settle()).partitions).toEqual([0]);
+  expect(log().match(/billing.*removed because a topic was deleted/g)).toHaveLength(1);
 });
 
 test('a successor gets a partition only after the stalled commit of a logdrive consumer', async () => {
