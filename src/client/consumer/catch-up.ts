@@ -6,7 +6,7 @@
  * producer cannot stay ahead of the subscription forever.
  */
 import { sleep } from '../../base/sleep.ts';
-import type { LogError, TopicInfo } from '../../protocol/index.ts';
+import { assert, type LogError, type TopicInfo } from '../../protocol/index.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { asLogError } from '../connection/requests.ts';
 import type { PartitionReader, ReaderHost } from './partition-reader.ts';
@@ -66,11 +66,13 @@ export class CatchUp {
     while (!signal.aborted && !(await hasPartitionsOf(topic, signal))) {
       await sleep(host.platform.timers, PARTITIONS_POLL_MS, signal);
     }
+    assert(this.#partitions === 'requested', 'the partition count is read once');
     this.#partitions = 'complete';
   }
 
   async #findTail(reader: PartitionReader): Promise<void> {
     const { tail } = await reader.committedRange(this.#ended.signal);
+    assert(this.#tails.get(reader.partition) === Number.POSITIVE_INFINITY, 'each tail is read once');
     this.#tails.set(reader.partition, tail);
   }
 

@@ -5,7 +5,7 @@
  * Invariant: a member reports only records that a crash would not repeat. A repeated record would be handled after the
  * newer records of its key. With `saveMs: false`, the application answers for that, because it stores the positions.
  */
-import type { GrowthWait, PartitionProgress } from '../../protocol/index.ts';
+import { assert, type GrowthWait, type PartitionProgress } from '../../protocol/index.ts';
 import type { EarlierProgress } from './growth-gate.ts';
 import type { OwnedPartition } from './owned-partition.ts';
 
@@ -48,7 +48,9 @@ export class GroupProgress {
       const { partition } = owned;
       const waitsFor = this.#parts.waitOf(partition);
       if (waitsFor === undefined && this.#others === undefined) return [];
-      return [{ partition, handled: this.#durablyHandled(owned), waitsFor }];
+      const handled = this.#durablyHandled(owned);
+      assert(!this.#parts.savesAutomatically || (handled ?? 0) <= (owned.saved ?? 0), 'reported records are saved');
+      return [{ partition, handled, waitsFor }];
     });
   }
 

@@ -14,7 +14,7 @@
  * attempts have one ref, so the cluster appends at most one of them. Their ids are consecutive, so repeated calls find
  * the same attempts.
  */
-import { type Delivery, LogError } from '../../protocol/index.ts';
+import { assert, type Delivery, LogError } from '../../protocol/index.ts';
 
 /** The requests about one attempt. Each can be repeated, and fails with DECIDED if it contradicts a verdict. */
 export interface AttemptRequests {
@@ -52,6 +52,7 @@ export class PreparedAttempts {
         if (!isDecided(error) || this.#isRolledBack) throw error;
       }
       this.#refused = Math.max(this.#refused, attempt);
+      assert(this.#refused <= this.#latest, 'only a prepared attempt is refused');
       // An earlier call may have prepared the next attempt, and that attempt may already have a verdict.
       await this.#requests.prepare(this.#idOf(attempt + 1)).catch(unlessDecided);
       this.#latest = Math.max(this.#latest, attempt + 1);

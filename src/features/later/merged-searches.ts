@@ -7,6 +7,7 @@
  * that nothing is waiting, and a caller for whom it finds a record searches again alone. So does a caller who
  * has waited too long, because another stream may have many records.
  */
+import assert from 'node:assert/strict';
 import type { Timers } from '../../base/env.ts';
 import { endOfTick, orAfter } from '../../base/waits.ts';
 import type { Waiting } from '../../broker/appends/waiting-records.ts';
@@ -50,7 +51,11 @@ export class MergedSearches {
   #plan(topic: CatalogTopic): MergedSearch {
     const streams = new Set<string>();
     const begun = endOfTick(this.#timers).then(() => this.#open.delete(topic));
-    return { streams, begun, found: begun.then(() => this.#search(topic, [...streams])) };
+    const found = begun.then(() => {
+      assert(this.#open.get(topic)?.streams !== streams, 'no caller can join a search that has begun');
+      return this.#search(topic, [...streams]);
+    });
+    return { streams, begun, found };
   }
 }
 

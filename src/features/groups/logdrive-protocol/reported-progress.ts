@@ -8,6 +8,7 @@
  *
  * An owner that sends no reports, such as an HTTP consumer, is represented by its saved position.
  */
+import assert from 'node:assert/strict';
 import type { GrowthWait, PartitionProgress } from '../../../protocol/index.ts';
 import { type Group, type GroupPartition, rowOf } from '../machine/index.ts';
 import type { SentProgress } from '../requests.ts';
@@ -27,6 +28,7 @@ export class ReportedProgress {
   #serial = 0;
 
   report(group: Group | undefined, id: string, progress: readonly SentProgress[] | undefined): void {
+    assert(this.#reports.has(id) || !this.#waiters.has(id), 'a wait ends with the session of its member');
     const serial = ++this.#serial;
     const topics = progress?.map(({ topicId, partitions }) => {
       return [topicId, new Map(partitions.map((row) => [row.partition, row]))] as const;
