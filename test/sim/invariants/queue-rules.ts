@@ -172,10 +172,11 @@ function newRecordProblem({ grant, worker }: OpenRecord, change: QueueChange, to
 function changedRecordProblem(
   offset: number,
   old: OpenRecord,
-  { grant, worker, deliveries }: OpenRecord,
+  record: OpenRecord,
   change: QueueChange,
   token: number,
 ): string | undefined {
+  const { grant, worker, deliveries } = record;
   if (change.kind === 'take') {
     if (old.worker !== undefined || old.reason !== undefined) return 'was taken from its holder';
     if (grant !== token || grant <= old.grant) return 'has a grant that does not rise';
@@ -187,6 +188,16 @@ function changedRecordProblem(
     return isFirstLease && isUndone && isIn(offset, change.ranges) ? undefined : 'was unleased wrongly';
   }
   if (grant !== old.grant) return 'has a new grant without a take';
+  return sameGrantProblem(offset, old, record, change);
+}
+
+/** Checks a change that leaves the grant of a record as it is. */
+function sameGrantProblem(
+  offset: number,
+  old: OpenRecord,
+  { grant, worker, deliveries }: OpenRecord,
+  change: QueueChange,
+): string | undefined {
   // A carried job keeps the time of its record.
   if (change.kind === 'carry')
     return worker === old.worker && deliveries === old.deliveries ? undefined : 'was carried wrongly';

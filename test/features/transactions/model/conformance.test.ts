@@ -23,6 +23,7 @@ const STEP = fc.record({
   input: fc.nat(INPUTS.length - 1),
   isSaved: fc.boolean(),
 });
+type Step = typeof STEP extends fc.Arbitrary<infer Value> ? Value : never;
 const ERRORS: Partial<Record<Refusal, Answer['error']>> = { fenced: 'fenced', state: 'fatal' };
 
 function resultOf({ refusal, commit, epoch }: Outcome): Result {
@@ -43,16 +44,26 @@ function commandOf({ kind, id, epoch, sequence, input, claimant, isSaved = false
   return { kind: 'claim', ...writer, claim: { group: 'g', consumer: 'm', generation: claimant!.generation, rows } };
 }
 
+/** The epoch and the lag of a step are relative to the state of the model. */
+function requestOf(step: Step & Pick<Request, 'kind'>, model: State['homes'][string] | undefined): Request {
+  const { kind, epoch: distance, lag, input, isSaved } = step;
+  return {
+    ...({ kind, id: 'a', hop: 'home', waiter: null, tag: '', input, isSaved } as const),
+    epoch: kind === 'init' && lag === 1 ? null : Math.max(0, model!.epoch + distance),
+    sequence: Math.max(0, (model?.sequence ?? 0) - lag),
+    claimant: { member: 1, generation: lag },
+    ...(kind === 'commit' && { named: model!.opened - lag }),
+  };
+}
+
 test('the model has the rules of the code', async () => {
   let laterCommits = 0;
-  const run = (steps: (typeof STEP extends fc.Arbitrary<infer Step> ? Step : never)[]): void => {
+  const run = (steps: Step[]): void => {
     const [machine, state] = [new TransactionMachine(), { homes: {}, net: [] } as Pick<State, 'homes' | 'net'>];
     let index = 0;
     const apply = (command: Command) => machine.apply(encode(COMMAND, command), { index: ++index, appendTimeMs: 1 });
-    for (const { kind, epoch: distance, lag, input, isSaved } of [
-      { kind: 'init', epoch: 0, lag: 1, input: 0, isSaved: false } as const,
-      ...steps,
-    ]) {
+    for (const step of [{ kind: 'init', epoch: 0, lag: 1, input: 0, isSaved: false } as const, ...steps]) {
+      const { kind, lag } = step;
       const [model, real] = [state.homes.a, machine.producers.all.get('a')];
       const commit = machine.commits.get(0) as KafkaCommit | undefined;
       if (kind === 'timeout') {
@@ -67,13 +78,7 @@ test('the model has the rules of the code', async () => {
         apply({ kind: 'conclude', slot: 0, serial: commit.serial, verdict: lag === 0 ? 'held' : 'stale' });
         close(model!, lag === 0 ? 'committed' : 'refused');
       } else {
-        const request: Request = {
-          ...({ kind, id: 'a', hop: 'home', waiter: null, tag: '', input, isSaved } as const),
-          epoch: kind === 'init' && lag === 1 ? null : Math.max(0, model!.epoch + distance),
-          sequence: Math.max(0, (model?.sequence ?? 0) - lag),
-          claimant: { member: 1, generation: lag },
-          ...(kind === 'commit' && { named: model!.opened - lag }),
-        };
+        const request = requestOf({ ...step, kind }, model);
         const outcome = resultOf(apply(commandOf(request, (real?.opened ?? 0) - lag)));
         const expected = applyAtHome(state, request, RULES);
         expect(outcome).toEqual(typeof expected === 'string' ? expected : { ...expected, opened: undefined });
