@@ -1,16 +1,13 @@
-/** The files and repositories that the executables of earlier releases have written can be restored. */
+/** The files that the executables of earlier releases have written can be restored. */
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { nodePlatform, utf8 } from '../../src/client/index.ts';
-import { FolderStore } from '../../src/stores/folder-store.ts';
-import { RepositoryWriter } from '../../src/tools/backup/repository/repository-writer.ts';
-import { restorePoint } from '../../src/tools/backup/repository/restore-point.ts';
+import { utf8 } from '../../src/client/index.ts';
 import { hasReleased, Released, type Version } from '../support/released.ts';
 import { listOf, Scene } from '../tools/backup/support/scene.ts';
-import { expectBasics, expectFilled, fill, fillBasics } from './support/backup-data.ts';
-import { newFolder, startNode, withNode } from './support/stored-node.ts';
+import { expectBasics, fillBasics } from './support/backup-data.ts';
+import { startNode } from './support/stored-node.ts';
 
 /** Saves a node with the command line of a release. @returns the format version of the file. */
 async function saveAsReleased(version: Version, address: string, path: string): Promise<number> {
@@ -42,30 +39,4 @@ test.runIf(hasReleased).each([
     expect(await listOf(prices.stream('tea').read({ follow: false }))).toMatchObject([{ offset: 0 }, { offset: 2 }]);
   const { timelines } = await scene.target.admin.describeTopic('prices');
   expect(await prices.append({ key: 'tea', value: '3' })).toMatchObject({ offset: timelines!.at(-1)!.resumesAt! });
-});
-
-test.runIf(hasReleased)('a chain of 0.6.0 is continued, gets a new base, and restores', async () => {
-  await using scene = await Scene.start();
-  const store = new FolderStore(scene.pathOf('repository'));
-  const dataDir = newFolder();
-  await withNode('0.6.0', dataDir, async ({ client, command }) => {
-    await fill(client);
-    await client.admin.createTopic({ name: 'log' });
-    await client.topic('log', utf8).append({ value: 'old' });
-    await command('snapshot', 'save', store.location);
-  });
-  await using node = await startNode('today', dataDir);
-  const { client } = node;
-  await client.topic('log', utf8).append({ value: 'new' });
-  const { report, target } = scene;
-  const writer = new RepositoryWriter({ env: nodePlatform, store, topics: [], report });
-  await writer.save(client);
-  const { manifest } = await writer.save(client);
-  expect(manifest).toMatchObject({ number: 3, point: { chain: { number: 1 } } });
-  await writer.saveBase(client, manifest);
-  for (const topics of [['log'], ['orders', '.schedules']]) {
-    await restorePoint({ client: target, store, report, topics, atMs: Number.POSITIVE_INFINITY, withoutUsers: false });
-  }
-  await expectFilled(target);
-  expect((await target.topic('log', utf8).read()).records).toMatchObject([{ value: 'old' }, { value: 'new' }]);
 });

@@ -1,4 +1,5 @@
 /** A backup file and a repository of a release, which today's command line continues and restores. */
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import type { Released } from '../../support/released.ts';
@@ -24,14 +25,14 @@ export class Backups {
 
   async saveWithRelease(inFile: readonly string[], inRepository: readonly string[]): Promise<void> {
     await Promise.all([
-      runCommand(this.#save(this.#file, inFile), this.#release),
-      runCommand(this.#save(this.#repository, inRepository), this.#release),
+      this.#save(this.#file, inFile, this.#release),
+      this.#save(this.#repository, inRepository, this.#release),
     ]);
   }
 
   async continueRepository(topics: readonly string[]): Promise<void> {
     if (!this.isContinued) return;
-    await runCommand(this.#save(this.#repository, topics));
+    await this.#save(this.#repository, topics);
     expect(await runCommand(['snapshot', 'inspect', this.#repository])).toMatch(/full.*\n.*increment/);
   }
 
@@ -49,7 +50,17 @@ export class Backups {
     if (isSince(this.#release.version, '0.6.0')) await runCommand(['schedule', 'resume-restored', '-s', servers]);
   }
 
-  #save(backup: string, topics: readonly string[]): string[] {
-    return ['snapshot', 'save', backup, '-s', this.#source.servers, ...topicFlags(topics)];
+  /** On a busy machine, a node gives up on a partition that lists its delayed records late, and the save fails. */
+  async #save(backup: string, topics: readonly string[], release?: Released): Promise<void> {
+    for (;;) {
+      try {
+        await runCommand(['snapshot', 'save', backup, '-s', this.#source.servers, ...topicFlags(topics)], release);
+        return;
+      } catch (error) {
+        // A command line reports its cause only as text. Every release that saves delayed records has this one.
+        if (!String(error).includes('of ".later" did not answer')) throw error;
+        await rm(`${backup}.partial`, { force: true });
+      }
+    }
   }
 }

@@ -3,7 +3,7 @@ import { expect } from 'vitest';
 import type { Client } from '../../../../src/client/index.ts';
 import { listOf } from '../../../support/copies.ts';
 import { isSince, type Kind } from '../kind.ts';
-import { arrived, until } from '../records.ts';
+import { answered, arrived, until } from '../records.ts';
 
 /** Due only on February 29. */
 const TIMES = { cron: '0 3 29 2 *', timeZone: 'Europe/Berlin' };
@@ -14,7 +14,10 @@ export const schedules: Kind = {
   async store({ client: old, name, version }) {
     const [topic, schedule] = [name('ticks'), name('tick')];
     const start = (client: Client) => client.schedule(schedule, TIMES, { topic, value: 'tick' });
-    const stateOf = async (client: Client) => (await listOf(client.schedules())).find(({ name }) => name === schedule);
+    const stateOf = async (client: Client) => {
+      const schedules = await answered('the schedules', () => listOf(client.schedules()));
+      return schedules.find(({ name }) => name === schedule);
+    };
     await old.admin.createTopic({ name: topic });
     await (await start(old)).stop();
     const runs = isSince(version, '0.4.0') ? 1 : 0;
