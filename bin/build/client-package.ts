@@ -84,11 +84,11 @@ export async function writeClientPackage(at: { readonly root: string; readonly o
 
 interface Manifest {
   readonly [field: string]: unknown;
-  readonly dependencies: Readonly<Record<string, string>>;
+  readonly devDependencies: Readonly<Record<string, string>>;
 }
 
 function manifestOf(manifest: Manifest): object {
-  const { version, license, engines, repository, dependencies, peerDependencies, peerDependenciesMeta } = manifest;
+  const { version, license, engines, repository, devDependencies, peerDependencies, peerDependenciesMeta } = manifest;
   const typesOf = (path: string): string => `./types/${path}.d.ts`;
   const entry = (name: Entry): object => {
     const [types, module] = [`./types/${ALL_ENTRIES[name]}.d.cts`, `./${name}.js`];
@@ -131,7 +131,7 @@ function manifestOf(manifest: Manifest): object {
         'bullmq/register': [typesOf(BULLMQ_ENTRIES['bullmq-register'])],
       },
     },
-    dependencies: { ws: dependencies.ws },
+    dependencies: { ws: devDependencies.ws },
     peerDependencies,
     peerDependenciesMeta,
   };

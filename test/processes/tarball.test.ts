@@ -13,6 +13,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
 import { skipWithout } from '../support/tools.ts';
+import { importsOfPackage } from './support/package-imports.ts';
 import { APP, APP_RESULT, RUNTIMES } from './support/runtimes.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
@@ -46,6 +47,25 @@ beforeAll(async () => {
 afterAll(async () => {
   await cluster?.[Symbol.asyncDispose]();
   rmSync(project, { recursive: true });
+});
+
+test('a package is a dependency exactly if the shipped code or declarations import it', async () => {
+  const { dependencies, peerDependencies } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8'));
+  const { packages, missingFiles } = await importsOfPackage(installed);
+  expect(missingFiles).toEqual([]);
+  // The package imports itself under jsdom, and the bundled `ws` uses its two accelerators only if it finds them.
+  const exempt = ['logdrive', 'bufferutil', 'utf-8-validate', ...Object.keys(peerDependencies)];
+  expect(packages.filter((name) => !exempt.includes(name))).toEqual(Object.keys(dependencies));
+});
+
+test.for([
+  ['lib', ['jose', 'pino', 'protobufjs', 'ws', 'yargs']],
+  ['commonjs', ['jose', 'pino', 'protobufjs', 'ws']],
+  ['browser', ['protobufjs']],
+  ['console', ['preact', 'protobufjs']],
+] as const)('dist/%s has the licenses of its bundled packages', ([folder, names]) => {
+  const notices = readFileSync(join(installed, 'dist', folder, 'THIRD-PARTY-NOTICES.txt'), 'utf8');
+  for (const name of names) expect(notices).toContain(`===== ${name} `);
 });
 
 test.for([
