@@ -16,6 +16,7 @@ import { listOf } from '../../support/copies.ts';
 import { Released, type Version } from '../../support/released.ts';
 import { Backups } from './backups.ts';
 import { runCommand } from './commands.ts';
+import { createTopic } from './create-topic.ts';
 import { type Finish, isSince, type Kind, type NewCluster, type OldCluster } from './kind.ts';
 import { KINDS } from './kinds/index.ts';
 import { mirror, promote } from './mirror.ts';
@@ -96,7 +97,7 @@ export async function runMatrix(version: Version): Promise<void> {
   const stored = await store(old, 'early', lasting);
   await takeSnapshots(oldClient, version, source.cluster.nodes[0]!);
   stored.push(...(await store(old, 'late', lasting)));
-  await oldClient.admin.createTopic({ name: CONTINUED });
+  await createTopic(oldClient, { name: CONTINUED });
   await write(oldClient, CONTINUED, ['old']);
   const [early, late] = [await copiedTopics(oldClient, 'early'), await copiedTopics(oldClient, 'late')];
   await Promise.all([

@@ -9,6 +9,7 @@ import { type Client, utf8 } from '../../../src/client/index.ts';
 import type { TestNode } from '../../processes/support/test-node.ts';
 import { listOf } from '../../support/copies.ts';
 import type { Version } from '../../support/released.ts';
+import { createTopic } from './create-topic.ts';
 import { isSince, WEEK_MS } from './kind.ts';
 
 /** Long names and values fill a segment sooner. */
@@ -74,7 +75,7 @@ export async function takeSnapshots(client: Client, version: Version, node: Test
   );
   await Promise.all(ofTopics);
 
-  await admin.createTopic({ name: FILLER });
+  await createTopic(client, { name: FILLER });
   await client.topic(FILLER, utf8).append({ value: 'filler' });
   for (const [what, { since, partitions, concurrency, change }] of Object.entries(INTERNAL_LOGS)) {
     if (!isSince(version, since)) continue;

@@ -1,6 +1,7 @@
 /** A topic that has gained a partition, and an ordered queue whose keys have jobs in both partitions. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
+import { createTopic } from '../create-topic.ts';
 import { finishJobs, QUEUE } from '../jobs.ts';
 import { isSince, type Kind } from '../kind.ts';
 import { deliveredRecords, recordsOf, write } from '../records.ts';
@@ -18,7 +19,7 @@ export const addedPartitions: Kind = {
   copiedSince: '0.5.0',
   async store({ client: old, connect, name, version }) {
     const topic = name('grown');
-    await old.admin.createTopic({ name: topic });
+    await createTopic(old, { name: topic });
     await old.admin.ensureQueue({ topic, name: QUEUE, order: 'key', deadLetters: false });
     await write(
       old,

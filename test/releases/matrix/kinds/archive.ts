@@ -1,6 +1,7 @@
 /** Records that are only in the archive. */
 import { expect } from 'vitest';
 import type { Client } from '../../../../src/client/index.ts';
+import { createTopic } from '../create-topic.ts';
 import type { Kind } from '../kind.ts';
 import { numbered, until, valuesOf, write } from '../records.ts';
 
@@ -19,7 +20,7 @@ export const archive: Kind = {
   since: '0.10.0',
   async store({ client: old, name }) {
     const topic = name('archived');
-    await old.admin.createTopic({ name: topic, archive: { localMs: 1 } });
+    await createTopic(old, { name: topic, archive: { localMs: 1 } });
     await write(old, topic, OLD);
     await evicted(old, topic, 0);
 

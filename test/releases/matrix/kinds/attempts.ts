@@ -1,6 +1,7 @@
 /** The failed attempts of a postponed job and of a dead job. */
 import { expect } from 'vitest';
 import type { Client } from '../../../../src/client/index.ts';
+import { createTopic } from '../create-topic.ts';
 import { type Handler, jobWithKey, QUEUE, QUIET, workUntil } from '../jobs.ts';
 import { type Kind, WEEK_MS } from '../kind.ts';
 import { write } from '../records.ts';
@@ -26,7 +27,7 @@ export const attempts: Kind = {
   copiedSince: '0.4.0',
   async store({ client: old, name }) {
     const topic = name('attempts');
-    await old.admin.createTopic({ name: topic });
+    await createTopic(old, { name: topic });
     await old.admin.ensureQueue({ topic, name: QUEUE, backoffMs: [1, WEEK_MS] });
     await write(
       old,

@@ -1,6 +1,7 @@
 /** A compacted topic whose segments the release has rewritten. */
 import { expect } from 'vitest';
 import { type Client, utf8 } from '../../../../src/client/index.ts';
+import { createTopic } from '../create-topic.ts';
 import type { Kind } from '../kind.ts';
 import { numbered, recordsOf, until, write } from '../records.ts';
 
@@ -19,7 +20,7 @@ export const compaction: Kind = {
   copiedSince: '0.2.0',
   async store({ client: old, name }) {
     const topic = name('prices');
-    await old.admin.createTopic({ name: topic, compaction: {} });
+    await createTopic(old, { name: topic, compaction: {} });
     await write(old, topic, [
       { key: 'constant', value: 'first' },
       { key: 'deleted', value: 'second' },

@@ -1,6 +1,7 @@
 /** Batches that their producer has compressed. */
 import { expect } from 'vitest';
 import { utf8 } from '../../../../src/client/index.ts';
+import { createTopic } from '../create-topic.ts';
 import type { Kind } from '../kind.ts';
 import { numbered, valuesOf } from '../records.ts';
 
@@ -12,7 +13,7 @@ export const compression: Kind = {
   copiedSince: '0.9.0',
   async store({ client: old, name }) {
     const topic = name('views');
-    await old.admin.createTopic({ name: topic });
+    await createTopic(old, { name: topic });
     await using producer = old.topic(topic, utf8).producer({ compression: 'gzip' });
     await Promise.all(VALUES.map((value) => producer.send({ value })));
 

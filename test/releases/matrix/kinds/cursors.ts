@@ -2,6 +2,7 @@
 import { expect } from 'vitest';
 import { utf8 } from '../../../../src/client/index.ts';
 import { listOf } from '../../../support/copies.ts';
+import { createTopic } from '../create-topic.ts';
 import type { Kind } from '../kind.ts';
 import { write } from '../records.ts';
 
@@ -11,7 +12,7 @@ export const cursors: Kind = {
   copiedSince: '0.6.0',
   async store({ client: old, name }) {
     const topic = name('feed');
-    await old.admin.createTopic({ name: topic });
+    await createTopic(old, { name: topic });
     await write(old, topic, ['read']);
     const { cursor } = await old.topic(topic).read({ level: 'linearizable' });
     await write(old, topic, ['unread']);

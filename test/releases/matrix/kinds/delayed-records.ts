@@ -2,6 +2,7 @@
 import { expect } from 'vitest';
 import { type Client, utf8 } from '../../../../src/client/index.ts';
 import { listOf } from '../../../support/copies.ts';
+import { createTopic } from '../create-topic.ts';
 import { isSince, type Kind, WEEK_MS } from '../kind.ts';
 import { answered, arrived, until, valuesOf } from '../records.ts';
 
@@ -22,7 +23,7 @@ export const delayedRecords: Kind = {
   copiedSince: '0.3.0',
   async store({ client: old, name, version }) {
     const topic = name('reminders');
-    await old.admin.createTopic({ name: topic });
+    await createTopic(old, { name: topic });
     const reminders = old.topic(topic, utf8);
     await reminders.appendLater({ value: 'delivered' }, { afterMs: 0 });
     await (await reminders.appendLater({ value: 'canceled' }, { afterMs: WEEK_MS })).cancel();
@@ -47,7 +48,7 @@ export const dueRecords: Kind = {
   isTimed: true,
   async store({ client: old, name }) {
     const topic = name('due');
-    await old.admin.createTopic({ name: topic });
+    await createTopic(old, { name: topic });
     await old.topic(topic, utf8).appendLater({ value: 'due' }, { afterMs: 3_000 });
 
     return async ({ client }) => {

@@ -1,6 +1,7 @@
 /** Transactions that have committed output together with the position of a group. */
 import { expect } from 'vitest';
 import { type Client, utf8 } from '../../../../src/client/index.ts';
+import { createTopic } from '../create-topic.ts';
 import type { Kind } from '../kind.ts';
 import { until, valuesOf, write } from '../records.ts';
 
@@ -23,7 +24,7 @@ export const exactlyOnce: Kind = {
       await subscription.drain();
       await running;
     };
-    for (const topic of [orders, invoices]) await old.admin.createTopic({ name: topic });
+    for (const topic of [orders, invoices]) await createTopic(old, { name: topic });
     await bill(old, 'old');
 
     return async ({ client }) => {

@@ -1,5 +1,6 @@
 /** A postponed job and a dead job among completed jobs. */
 import { expect } from 'vitest';
+import { createTopic } from '../create-topic.ts';
 import { finishJobs, idsIn, QUEUE, workOn } from '../jobs.ts';
 import { type Kind, WEEK_MS } from '../kind.ts';
 import { arrived, valuesOf, write } from '../records.ts';
@@ -10,7 +11,7 @@ export const failedJobs: Kind = {
   copiedSince: '0.4.0',
   async store({ client: old, name, version }) {
     const topic = name('failed');
-    await old.admin.createTopic({ name: topic });
+    await createTopic(old, { name: topic });
     await old.admin.ensureQueue({ topic, name: QUEUE, backoffMs: [WEEK_MS] });
     await write(old, topic, ['postponed', 'completed', 'dead', 'also completed']);
     const ran = await workOn(old, topic, 4, async (job) => {

@@ -1,6 +1,7 @@
 /** The position of a consumer group that has had a member. */
 import { expect } from 'vitest';
 import { type Client, utf8 } from '../../../../src/client/index.ts';
+import { createTopic } from '../create-topic.ts';
 import type { Kind } from '../kind.ts';
 import { write } from '../records.ts';
 
@@ -19,7 +20,7 @@ export const groups: Kind = {
   copiedSince: '0.2.0',
   async store({ client: old, name }) {
     const [topic, group] = [name('events'), name('readers')];
-    await old.admin.createTopic({ name: topic });
+    await createTopic(old, { name: topic });
     await write(old, topic, [...'abcde']);
     await consumeTo(old, topic, group, 'b');
     await old.admin.savePositions(group, [{ topic, partition: 0, next: 3 }]);

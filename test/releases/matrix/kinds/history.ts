@@ -1,6 +1,7 @@
 /** The result of a completed job, and the outcome of a dropped job. */
 import { expect } from 'vitest';
 import { utf8 } from '../../../../src/client/index.ts';
+import { createTopic } from '../create-topic.ts';
 import { finishJobs, QUEUE, queueOf, workOn } from '../jobs.ts';
 import type { Kind } from '../kind.ts';
 
@@ -11,7 +12,7 @@ export const history: Kind = {
   async store({ client: old, name }) {
     const topic = name('history');
     const enqueue = async (value: string): Promise<string> => (await old.topic(topic, utf8).enqueue({ value })).id;
-    await old.admin.createTopic({ name: topic });
+    await createTopic(old, { name: topic });
     await old.admin.ensureQueue({ topic, name: QUEUE, history: true, deadLetters: false });
     const completed = await enqueue('completed');
     await workOn(old, topic, 1, () => ({ by: 'the release' }));

@@ -1,6 +1,7 @@
 /** Names, priorities, delays and retries of jobs, and a job that its queue carries past retention. */
 import { expect } from 'vitest';
 import { utf8 } from '../../../../src/client/index.ts';
+import { createTopic } from '../create-topic.ts';
 import { finishJobs, idsIn, QUEUE, QUIET, workOn, workUntil } from '../jobs.ts';
 import { type Kind, WEEK_MS } from '../kind.ts';
 import { numbered, until, write } from '../records.ts';
@@ -15,7 +16,7 @@ export const jobOptions: Kind = {
   copiedSince: '0.6.0',
   async store({ client: old, name }) {
     const topic = name('options');
-    await old.admin.createTopic({ name: topic });
+    await createTopic(old, { name: topic });
     await old.admin.ensureQueue({ topic, name: QUEUE });
     const before = old.topic(topic, utf8);
     const receipt = await before.enqueue(RECEIPT);

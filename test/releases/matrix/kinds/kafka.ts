@@ -1,6 +1,7 @@
 /** The groups and the transactions of Kafka's clients. */
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { expect } from 'vitest';
+import { createTopic } from '../create-topic.ts';
 import type { Kind } from '../kind.ts';
 import { numbered, until, valuesOf, write } from '../records.ts';
 
@@ -26,7 +27,7 @@ export const kafkaGroups: Kind = {
   since: '0.8.0',
   async store({ client: old, kafkaBrokers, name }) {
     const [topic, group] = [name('clicks'), name('analytics')];
-    await old.admin.createTopic({ name: topic });
+    await createTopic(old, { name: topic });
     await write(old, topic, ['a', 'b']);
     await consumeTo(kafkaOf(kafkaBrokers), topic, group, 'b');
     await write(old, topic, ['c']);
@@ -61,7 +62,7 @@ export const kafkaTransactions: Kind = {
       await (await producer.transaction()).send({ topic, messages: [{ value: 'open' }] });
       await producer.disconnect();
     };
-    for (const each of [topic, padding]) await old.admin.createTopic({ name: each });
+    for (const each of [topic, padding]) await createTopic(old, { name: each });
     await commitAndBegin('old', '1');
 
     return async ({ client }) => {

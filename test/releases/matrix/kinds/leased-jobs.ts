@@ -1,6 +1,7 @@
 /** A job that a worker is running when the nodes are killed, between two completed jobs. */
 import { expect } from 'vitest';
 import type { Job } from '../../../../src/client/index.ts';
+import { createTopic } from '../create-topic.ts';
 import { finishJobs, QUEUE, queueOf } from '../jobs.ts';
 import type { Kind } from '../kind.ts';
 import { until, write } from '../records.ts';
@@ -11,7 +12,7 @@ export const leasedJobs: Kind = {
   copiedSince: '0.4.0',
   async store({ client: old, connect, killed, name }) {
     const topic = name('leased');
-    await old.admin.createTopic({ name: topic });
+    await createTopic(old, { name: topic });
     await old.admin.ensureQueue({ topic, name: QUEUE, holdMs: 3_000, backoffMs: [1], deadLetters: false });
     await write(old, topic, ['first', 'running', 'last']);
     const acknowledged = new Set<string>();

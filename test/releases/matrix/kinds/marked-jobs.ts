@@ -1,6 +1,7 @@
 /** Named and delayed jobs on a topic with streams, which the releases store as marked records. */
 import { expect } from 'vitest';
 import { utf8 } from '../../../../src/client/index.ts';
+import { createTopic } from '../create-topic.ts';
 import { finishJobs, idsIn, QUEUE, sortedValues, workOn } from '../jobs.ts';
 import { type Kind, WEEK_MS } from '../kind.ts';
 import { recordsOf, until } from '../records.ts';
@@ -11,7 +12,7 @@ export const markedJobs: Kind = {
   copiedSince: '0.5.0',
   async store({ client: old, name }) {
     const topic = name('marked');
-    await old.admin.createTopic({ name: topic, streams: true });
+    await createTopic(old, { name: topic, streams: true });
     await old.admin.ensureQueue({ topic, name: QUEUE, deadLetters: false });
     const before = old.topic(topic, utf8);
     await before.enqueue({ name: 'completed', value: 'completed' });

@@ -1,6 +1,7 @@
 /** Prepared records with and without a verdict. */
 import { expect } from 'vitest';
 import type { Client } from '../../../../src/client/index.ts';
+import { createTopic } from '../create-topic.ts';
 import type { Kind } from '../kind.ts';
 import { answered, arrived } from '../records.ts';
 
@@ -15,7 +16,7 @@ export const outbox: Kind = {
       const box = client.outbox(checkout, { checkAfterMs: HOUR_MS, check: () => 'rollback' });
       return (ref: string) => box.prepare([{ topic, value: ref }], { ref });
     };
-    await old.admin.createTopic({ name: topic });
+    await createTopic(old, { name: topic });
     const prepare = preparerOf(old);
     await (await prepare('committed')).commit();
     await (await prepare('rolled back')).rollback();

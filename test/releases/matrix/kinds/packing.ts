@@ -1,5 +1,6 @@
 /** Segments that the release has packed. */
 import { expect } from 'vitest';
+import { createTopic } from '../create-topic.ts';
 import type { Kind } from '../kind.ts';
 import { numbered, until, valuesOf, write } from '../records.ts';
 
@@ -10,7 +11,7 @@ export const packing: Kind = {
   since: '0.4.0',
   async store({ client: old, name }) {
     const topic = name('packed');
-    await old.admin.createTopic({ name: topic });
+    await createTopic(old, { name: topic });
     await write(old, topic, VALUES);
     await until(`packed segments of ${topic}`, async () => {
       const { diskBytes, storedBytes } = (await old.admin.describeTopic(topic)).partitions[0]!;

@@ -1,6 +1,7 @@
 /** The sequence and the epoch of a producer with an id. */
 import { expect } from 'vitest';
 import { utf8 } from '../../../../src/client/index.ts';
+import { createTopic } from '../create-topic.ts';
 import type { Kind } from '../kind.ts';
 import { numbered, valuesOf } from '../records.ts';
 
@@ -11,7 +12,7 @@ export const producers: Kind = {
   since: '0.1.0',
   async store({ client: old, name }) {
     const topic = name('imports');
-    await old.admin.createTopic({ name: topic });
+    await createTopic(old, { name: topic });
     const first = old.topic(topic, utf8).producer({ id: 'import', epoch: 3 });
     for (const value of VALUES.slice(0, 3)) await first.send({ value });
     await first.close();

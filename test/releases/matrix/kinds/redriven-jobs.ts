@@ -1,5 +1,6 @@
 /** A redriven job that has completed, and a redriven job that still waits. */
 import { expect } from 'vitest';
+import { createTopic } from '../create-topic.ts';
 import { finishJobs, QUEUE, workOn } from '../jobs.ts';
 import type { Kind } from '../kind.ts';
 import { arrived, write } from '../records.ts';
@@ -17,7 +18,7 @@ export const redrivenJobs: Kind = {
       expect(await old.admin.redriveQueue(topic, QUEUE)).toBe(1);
       return job!.id;
     };
-    await old.admin.createTopic({ name: topic });
+    await createTopic(old, { name: topic });
     await old.admin.ensureQueue({ topic, name: QUEUE });
     await rejectAndRedrive('completed', 1);
     await workOn(old, topic, 1);

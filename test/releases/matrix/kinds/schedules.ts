@@ -2,6 +2,7 @@
 import { expect } from 'vitest';
 import type { Client } from '../../../../src/client/index.ts';
 import { listOf } from '../../../support/copies.ts';
+import { createTopic } from '../create-topic.ts';
 import { isSince, type Kind } from '../kind.ts';
 import { answered, arrived, until } from '../records.ts';
 
@@ -18,7 +19,7 @@ export const schedules: Kind = {
       const schedules = await answered('the schedules', () => listOf(client.schedules()));
       return schedules.find(({ name }) => name === schedule);
     };
-    await old.admin.createTopic({ name: topic });
+    await createTopic(old, { name: topic });
     await (await start(old)).stop();
     const runs = isSince(version, '0.4.0') ? 1 : 0;
     if (runs === 1) await old.runSchedule(schedule);

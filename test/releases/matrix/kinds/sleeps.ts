@@ -1,6 +1,7 @@
 /** Jobs that sleep, or wait with a timeout. */
 import { expect } from 'vitest';
 import type { Client } from '../../../../src/client/index.ts';
+import { createTopic } from '../create-topic.ts';
 import { finishJobs, type Handler, jobWithKey, QUEUE, queueOf, workUntil } from '../jobs.ts';
 import { type Finish, type Kind, type OldCluster, WEEK_MS } from '../kind.ts';
 import { write } from '../records.ts';
@@ -26,7 +27,7 @@ function waitsOf(client: Client, topic: string) {
 }
 
 async function suspend({ client }: OldCluster, topic: string, ms: number): Promise<void> {
-  await client.admin.createTopic({ name: topic });
+  await createTopic(client, { name: topic });
   await client.admin.ensureQueue({ topic, name: QUEUE, steps: true, deadLetters: false });
   await write(
     client,

@@ -1,5 +1,6 @@
 /** The stored steps of a job that waits for an answer. */
 import { expect } from 'vitest';
+import { createTopic } from '../create-topic.ts';
 import { finishJobs, type Handler, QUEUE, queueOf, workOn } from '../jobs.ts';
 import type { Kind } from '../kind.ts';
 import { write } from '../records.ts';
@@ -16,7 +17,7 @@ export const steps: Kind = {
         const charge = await job.step('charge', () => ({ by, at: new Date(7) }));
         results.push([charge, await job.waitFor('approval')]);
       };
-    await old.admin.createTopic({ name: topic });
+    await createTopic(old, { name: topic });
     await old.admin.ensureQueue({ topic, name: QUEUE, steps: true, deadLetters: false });
     await write(old, topic, ['refund']);
     const [waiting] = await workOn(old, topic, 1, refund('the release', []));

@@ -1,5 +1,6 @@
 /** A stored schedule with one of its two runs behind it. */
 import { expect } from 'vitest';
+import { createTopic } from '../create-topic.ts';
 import { type Kind, WEEK_MS } from '../kind.ts';
 import { arrived, until } from '../records.ts';
 
@@ -9,7 +10,7 @@ export const storedSchedules: Kind = {
   copiedSince: '0.6.0',
   async store({ client: old, name }) {
     const [topic, schedule] = [name('digests'), name('digest')];
-    await old.admin.createTopic({ name: topic });
+    await createTopic(old, { name: topic });
     await old.admin.storeSchedule(schedule, { everyMs: 12 * WEEK_MS, maxRuns: 2 }, { topic, value: 'digest' });
     await old.runSchedule(schedule);
     await until(`the first run of ${schedule}`, async () => (await old.admin.describeSchedule(schedule)).runs === 1);

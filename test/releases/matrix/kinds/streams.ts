@@ -2,6 +2,7 @@
 import { expect } from 'vitest';
 import { utf8 } from '../../../../src/client/index.ts';
 import { listOf } from '../../../support/copies.ts';
+import { createTopic } from '../create-topic.ts';
 import type { Kind } from '../kind.ts';
 
 const STREAMS = ['open', 'closed', 'trimmed', 'deleted'];
@@ -12,7 +13,7 @@ export const streams: Kind = {
   copiedSince: '0.2.0',
   async store({ client: old, name }) {
     const topic = name('chats');
-    await old.admin.createTopic({ name: topic, streams: true });
+    await createTopic(old, { name: topic, streams: true });
     const before = old.topic(topic, utf8);
     for (const value of ['a', 'b', 'c']) for (const stream of STREAMS) await before.stream(stream).append(value);
     await before.stream('closed').close();

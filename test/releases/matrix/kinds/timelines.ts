@@ -1,5 +1,6 @@
 /** The timelines of a topic that the release has promoted, and the job ids that follow from them. */
 import { expect } from 'vitest';
+import { createTopic } from '../create-topic.ts';
 import { finishJobs, idsIn, QUEUE } from '../jobs.ts';
 import type { Kind } from '../kind.ts';
 import { write } from '../records.ts';
@@ -12,7 +13,7 @@ export const timelines: Kind = {
   copiedSince: '0.4.0',
   async store({ client: old, name }) {
     const topic = name('promoted');
-    await old.admin.createTopic({
+    await createTopic(old, {
       name: topic,
       mirror: { source: 'lost', clusterId: LOST_CLUSTER, topicId: 12, epoch: 1 },
       timelines: [{ clusterId: LOST_CLUSTER, number: 12, firstOffsets: [0] }],

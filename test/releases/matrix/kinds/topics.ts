@@ -1,5 +1,6 @@
 /** Plain, keyed, trimmed and deleted topics. */
 import { expect } from 'vitest';
+import { createTopic } from '../create-topic.ts';
 import type { Kind } from '../kind.ts';
 import { numbered, recordsOf, write } from '../records.ts';
 
@@ -11,8 +12,8 @@ export const topics: Kind = {
   copiedSince: '0.1.0',
   async store({ client: old, name }) {
     const [plain, keyed, trimmed, deleted] = [name('plain'), name('keyed'), name('trimmed'), name('deleted')];
-    for (const topic of [plain, trimmed, deleted]) await old.admin.createTopic({ name: topic });
-    await old.admin.createTopic({ name: keyed, partitions: 3, retention: RETENTION });
+    for (const topic of [plain, trimmed, deleted]) await createTopic(old, { name: topic });
+    await createTopic(old, { name: keyed, partitions: 3, retention: RETENTION });
     const values = numbered(300, 'é'.repeat(200));
     await write(
       old,

@@ -1,6 +1,7 @@
 /** Users with their permissions, and valid and deleted tokens. */
 import { expect } from 'vitest';
 import { connect, utf8 } from '../../../../src/client/index.ts';
+import { createTopic } from '../create-topic.ts';
 import { isSince, type Kind } from '../kind.ts';
 import { valuesOf } from '../records.ts';
 
@@ -15,7 +16,7 @@ export const users: Kind = {
       const output = await command('user', 'add', name(user), '--read', readable, '--data-dir', dataDir);
       return /ld_[0-9a-f]{16}_[\w-]+/.exec(output)![0];
     };
-    await old.admin.createTopic({ name: topic, streams: true });
+    await createTopic(old, { name: topic, streams: true });
     for (const stream of ['ann', 'bob']) await old.topic(topic, utf8).stream(stream).append(`to ${stream}`);
     const [readerToken, deletedToken, streamToken] = await Promise.all([
       addUser('reader', topic),

@@ -1,5 +1,6 @@
 /** A queue with completed jobs, and waiting jobs after them. */
 import { expect } from 'vitest';
+import { createTopic } from '../create-topic.ts';
 import { finishJobs, QUEUE, sortedValues, workOn } from '../jobs.ts';
 import type { Kind } from '../kind.ts';
 import { numbered, write } from '../records.ts';
@@ -13,7 +14,7 @@ export const waitingJobs: Kind = {
   copiedSince: '0.3.0',
   async store({ client: old, name }) {
     const topic = name('backlog');
-    await old.admin.createTopic({ name: topic, partitions: 2 });
+    await createTopic(old, { name: topic, partitions: 2 });
     await old.admin.ensureQueue({ topic, name: QUEUE, deadLetters: false, ...SETTINGS });
     await write(
       old,
