@@ -9,6 +9,7 @@ import { onLogError } from '../../base/background.ts';
 import { runInChunks } from '../../base/chunks.ts';
 import { expectWriter } from '../../broker/copies/mirrored-topic.ts';
 import type { Context } from '../../broker/feature.ts';
+import { HourlyWarnings } from '../../broker/hourly-warnings.ts';
 import { expectLeading } from '../../broker/leaders/leader-requests.ts';
 import type { Leader } from '../../broker/leaders/leaders.ts';
 import { expectCurrentCatalog } from '../../broker/nodes/catalog-sync.ts';
@@ -28,6 +29,7 @@ import { advanced, redefined, requested, type Times, withDueOwed } from '../../p
 import type { Authors } from './authors.ts';
 import type { ScheduleCalls } from './calls.ts';
 import { describe } from './descriptions.ts';
+import { dropsOwedRuns } from './hazards.ts';
 import type { Row, ScheduleTable } from './machine/index.ts';
 import { findPage, PAGE_ROWS_MAX, type Page } from './pages.ts';
 import { findProblems, type StoredProblems } from './problems.ts';
@@ -40,17 +42,22 @@ type Request<Name extends keyof ScheduleCalls> = CallOf<Name, ScheduleCalls>;
 type Answer<Name extends keyof ScheduleCalls> = Promise<AnswerOf<Name, ScheduleCalls>>;
 type Import = Request<'import-schedules'>;
 
+const DROPPED_BY_PAUSE =
+  'a pause has dropped the oldest overdue runs of a stored schedule: append their records yourself';
+
 export class ScheduleLeader implements Leader {
   readonly #context: Context;
   readonly #log: InternalLog;
   readonly #rows: Rows;
   readonly #runner: Runner;
+  readonly #warnings: HourlyWarnings;
 
   constructor(context: Context, authors: Authors, table: ScheduleTable, log: InternalLog) {
     this.#context = context;
     this.#log = log;
     this.#rows = new Rows(context, table, log);
-    this.#runner = new Runner(context, this.#rows, authors);
+    this.#warnings = new HourlyWarnings(context.env);
+    this.#runner = new Runner(context, this.#rows, authors, this.#warnings);
   }
 
   tick(): void {
@@ -88,6 +95,10 @@ export class ScheduleLeader implements Leader {
     const current = progress.pausedBy === 'user' ? advanced(progress.state, nowMs) : progress.state;
     const state = { ...redefined(current, { cron, everyMs, timeZone, missed }, nowMs), failure: undefined };
     const hadEnded = progress.finishedMs !== undefined || progress.isRevoked === true;
+    if (!hadEnded && dropsOwedRuns(current, state)) {
+      const what = `Another change of its times would drop overdue runs of schedule "${before.name}".`;
+      throw new LogError('INVALID', `${what} Keep the stored times until those runs are done, or use missed: 'one'.`);
+    }
     const skipUntilMs = hadEnded ? nowMs : progress.skipUntilMs;
     // A finished schedule gets a new `finishedMs`, so it is not forgotten while an application keeps storing it.
     return { ...progress, state, isRevoked: undefined, skipUntilMs, finishedMs: undefined };
@@ -108,7 +119,11 @@ export class ScheduleLeader implements Leader {
     const nowMs = this.#context.env.clock.nowMs();
     const { state, pausedBy, isRevoked, finishedMs } = progress;
     if (action === 'pause') {
-      return pausedBy === 'user' ? progress : { ...progress, pausedBy: 'user', state: withDueOwed(state, nowMs) };
+      if (pausedBy === 'user') return progress;
+      const paused = withDueOwed(state, nowMs);
+      // An operator must always be able to stop a schedule, so a pause is not refused.
+      if (dropsOwedRuns(state, paused)) this.#warnings.warn({ schedule: name }, DROPPED_BY_PAUSE);
+      return { ...progress, pausedBy: 'user', state: paused };
     }
     if (action === 'resume') {
       // The runs since a backup count as missed, because nobody has chosen to leave them out.

@@ -1,16 +1,19 @@
 /**
  * Runs the stored schedules while this node leads their table. A schedule is looked at only when it is due, when it is
- * changed, and once after the catalog has changed.
+ * changed, and once after the catalog has changed or the clock has gone back.
  */
 import { Background, onLogError } from '../../base/background.ts';
 import { type Chunked, runInChunks } from '../../base/chunks.ts';
 import { largestOf, reportLimit, usedFraction } from '../../base/shares.ts';
 import type { Context } from '../../broker/feature.ts';
+import type { HourlyWarnings } from '../../broker/hourly-warnings.ts';
 import type { AccessState, Catalog } from '../../machines/index.ts';
 import { type LogError, STORED_SCHEDULES_BYTES_MAX } from '../../protocol/index.ts';
 import { RETRY_MS_MAX, RETRY_MS_MIN } from '../../protocol/schedule/index.ts';
 import { Agenda, type Turn } from './agenda.ts';
 import type { Authors } from './authors.ts';
+import { AHEAD_MS_MAX, isAhead } from './hazards.ts';
+import type { Row } from './machine/index.ts';
 import type { Rows } from './rows.ts';
 import { type Outcome, Runs } from './runs.ts';
 
@@ -19,6 +22,7 @@ const ROWS_PER_CHUNK = 2_000;
 const ALARMS_PER_TICK = 5_000;
 /** The least time between two passes over all schedules, and between two reports of the gauges. */
 const PASS_MS = 1_000;
+const AHEAD = 'a stored schedule skips its runs, because the clocks were ahead: delete it, and store it again';
 
 export class Runner {
   readonly #context: Context;
@@ -26,17 +30,21 @@ export class Runner {
   readonly #runs: Runs;
   readonly #agenda: Agenda;
   readonly #passes: Background;
+  readonly #warnings: HourlyWarnings;
   /** The last back-off of each schedule whose attempts have failed since its last run. */
   readonly #backoffMs = new Map<string, number>();
   #seen: { readonly catalog: Catalog; readonly version: number; readonly access: AccessState } | undefined;
   #reportedBytes: number | undefined;
   #nextPassMs = 0;
+  /** The latest time that the clock has shown since the last pass began. */
+  #latestMs = 0;
   #isEnded = false;
 
-  constructor(context: Context, rows: Rows, authors: Authors) {
+  constructor(context: Context, rows: Rows, authors: Authors, warnings: HourlyWarnings) {
     this.#context = context;
     this.#rows = rows;
-    this.#runs = new Runs(context, rows, authors);
+    this.#warnings = warnings;
+    this.#runs = new Runs(context, rows, authors, warnings);
     this.#passes = new Background(context.env.logger, 'the stored schedules were not examined');
     this.#agenda = new Agenda({
       nowMs: () => context.env.clock.nowMs(),
@@ -50,13 +58,17 @@ export class Runner {
     // A catalog that is known to be outdated may lack a demotion or a revocation.
     if (lag.isCurrent) this.#agenda.serve(ALARMS_PER_TICK);
     const nowMs = env.clock.monotonicMs();
+    const wallMs = env.clock.nowMs();
+    this.#latestMs = Math.max(this.#latestMs, wallMs);
     if (nowMs < this.#nextPassMs || this.#passes.isBusy) return;
     const { catalog } = host;
     const isCatalogNew = catalog !== this.#seen?.catalog || catalog.version !== this.#seen.version;
-    if (!isCatalogNew && this.#rows.table.bytes === this.#reportedBytes) return;
+    const needsPass = isCatalogNew || wallMs < this.#latestMs - AHEAD_MS_MAX;
+    if (!needsPass && this.#rows.table.bytes === this.#reportedBytes) return;
     this.#nextPassMs = nowMs + PASS_MS;
     this.#report();
-    if (!isCatalogNew) return;
+    if (!needsPass) return;
+    this.#latestMs = wallMs;
     const isAccessNew = catalog.access !== this.#seen?.access;
     this.#seen = { catalog, version: catalog.version, access: catalog.access };
     this.#passes.run(() => runInChunks(this.#pass(isAccessNew), env.timers));
@@ -81,9 +93,15 @@ export class Runner {
     for (const row of this.#rows.table.rows.values()) {
       const mustWait = this.#backoffMs.has(row.name) && !isAccessNew && !this.#rows.isOrphaned(row);
       if (!mustWait) this.#agenda.wakeAt(row.name, this.#runs.wakeMsOf(row));
+      this.#warnIfAhead(row);
       if (++count % ROWS_PER_CHUNK === 0) yield;
       if (this.#isEnded) return;
     }
+  }
+
+  #warnIfAhead({ name, progress: { state } }: Row): void {
+    if (!isAhead(state, this.#context.env.clock.nowMs())) return;
+    this.#warnings.warn({ schedule: name }, AHEAD, { untilMs: state.afterMs });
   }
 
   async #take({ name, joinedMs }: Turn): Promise<void> {
