@@ -8,6 +8,7 @@
  */
 import { Background, onLogError } from '../../../base/background.ts';
 import { reportLimit } from '../../../base/shares.ts';
+import { HourlyWarnings } from '../../../broker/hourly-warnings.ts';
 import { type CatalogTopic, isReadOnly } from '../../../machines/index.ts';
 import type { Partition } from '../../../partition/index.ts';
 import { isFinishedState, isHistoryStream, stepsTopicOf } from '../../../protocol/index.ts';
@@ -28,6 +29,7 @@ const POLL_MS = 500;
 const ROUND_MAX = 5_000;
 /** How long a partition is left out after a failure, so that it does not hold up the others. */
 const PAUSE_MS = 5_000;
+const EVICTED = 'the history of finished jobs is deleted early: lower keepFinishedMs, or raise streams.memoryBytes';
 
 /** The replicas of one steps topic on this node. */
 interface HostedSteps {
@@ -65,11 +67,13 @@ export class HistoryEviction {
   readonly #streamsMax: number;
   readonly #scans = new WeakMap<Partition, Scan>();
   readonly #task: Background;
+  readonly #warnings: HourlyWarnings;
   #dueMs = 0;
 
   constructor(context: QueueContext) {
     const { historyStreamsMax, streamsBytesMax = Number.POSITIVE_INFINITY } = context.options;
     this.#context = context;
+    this.#warnings = new HourlyWarnings(context.env);
     this.#streamsMax = historyStreamsMax ?? Math.max(1, Math.floor((streamsBytesMax * MEMORY_SHARE) / STREAM_BYTES));
     this.#task = new Background(context.env.logger, 'the oldest history of jobs cannot be deleted; retrying');
   }
@@ -175,10 +179,9 @@ export class HistoryEviction {
     if (!partition.isReadyLeader && (!isUrgent || isBehind)) return spared.size > 0 ? 'spared' : 'left';
     const names = [...finished].map(({ name }) => name);
     await deleteStreams(this.#context, stepsTopicOf(topic.name), names, (deleted) => {
-      metrics.add(
-        'logdrive_queue_history_evicted_total',
-        deleted.filter(({ key }) => isHistoryStream(Buffer.from(key).toString())).length,
-      );
+      const histories = deleted.filter(({ key }) => isHistoryStream(Buffer.from(key).toString())).length;
+      metrics.add('logdrive_queue_history_evicted_total', histories);
+      if (histories > 0) this.#warnings.warn({ topic: topic.name }, EVICTED);
     });
     scan.lastDeleted = [...finished].at(-1);
     return spared.size > 0 ? 'spared' : 'deleted';

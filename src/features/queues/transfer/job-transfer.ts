@@ -49,7 +49,7 @@ export async function exportJobs(context: QueueContext, fields: FieldsOf<'export
     return { ...job, letter: { topic: letters.name, partition: placed.partition, offset: copy.offset } };
   });
   const source = { topic, queue, partition: partition.partition };
-  return { ...head.page, jobs: from === 0 ? await withAttempts(context, source, jobs) : jobs, originalPartitions };
+  return { ...head.page, jobs: await withAttempts(context, source, jobs, from === 0), originalPartitions };
 }
 
 export async function importJobs(context: QueueContext, fields: FieldsOf<'importJobs'>): Promise<object> {
