@@ -21,6 +21,11 @@ _EPOCH_STEP_MAX = 2**22
 _EPOCH_MAX = 2**31
 #: The time limit in seconds for reading the original of a duplicate.
 _CHECK_TIME = 1.0
+#: Far more seconds than synchronized clocks differ, and fewer than a wrong time zone.
+_AHEAD_MAX = 600.0
+
+#: The kind of an append, its topic, and its place in that topic.
+Scope = tuple[Hashable, ...]
 
 
 @dataclass(slots=True)
@@ -53,11 +58,12 @@ class Producers:
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
-        self._idle: OrderedDict[Hashable, list[_Producer]] = OrderedDict()
+        self._idle: OrderedDict[Scope, list[_Producer]] = OrderedDict()
         self._used_at = time.time()
         self._pauses = 0.0
+        self._has_warned_of_clock = False
 
-    async def send(self, scope: Hashable, request: Request, count: int = 1) -> Json:
+    async def send(self, scope: Scope, request: Request, count: int = 1) -> Json:
         """Send an append that uses up `count` sequence numbers."""
         if producer := self._acquire(scope):
             producer = producer if producer.pauses == self._pauses else producer.diverged(self._pauses)
@@ -65,7 +71,7 @@ class Producers:
                 return result
         return await self._send_as(_Producer(), scope, request, count)
 
-    async def resume(self, scope: Hashable, request: Request, count: int) -> Json | None:
+    async def resume(self, scope: Scope, request: Request, count: int) -> Json | None:
         """Like `send`, but only to continue a sequence. Return None, with nothing stored, if that is impossible."""
         if producer := self._acquire(scope):
             if producer.sequence and producer.pauses == self._pauses:
@@ -73,7 +79,7 @@ class Producers:
             self._release(scope, producer)
         return None
 
-    async def _try_as(self, producer: _Producer, scope: Hashable, request: Request, count: int) -> Json | None:
+    async def _try_as(self, producer: _Producer, scope: Scope, request: Request, count: int) -> Json | None:
         try:
             return await self._send_as(producer, scope, request, count)
         except LogError as error:
@@ -85,7 +91,7 @@ class Producers:
         # The cluster has forgotten the producer, or its topic or stream was deleted.
         return None
 
-    async def _send_as(self, producer: _Producer, scope: Hashable, request: Request, count: int) -> Json:
+    async def _send_as(self, producer: _Producer, scope: Scope, request: Request, count: int) -> Json:
         producer.pauses = self._pauses
         numbering = {
             "Producer-Id": producer.id,
@@ -106,7 +112,19 @@ class Producers:
             raise LogError("PRODUCER_FENCED", message, outcome="unknown")
         producer.sequence += count
         self._release(scope, producer)
+        self._warn_if_cluster_is_ahead(scope, result)
         return result
+
+    def _warn_if_cluster_is_ahead(self, scope: Scope, result: Json) -> None:
+        """Compare an append time with this clock, because nodes cannot notice that most of them are ahead."""
+        if self._has_warned_of_clock or (result.get("timestamp") or 0) / 1000 - time.time() <= _AHEAD_MAX:
+            return
+        self._has_warned_of_clock = True
+        logger.warning(
+            'The append times of topic "%s" are over ten minutes ahead of this clock. '
+            "If this clock is right, retention can remove records early: correct the nodes' clocks.",
+            scope[1],
+        )
 
     async def _is_foreign(self, request: Request, result: Json) -> bool:
         """Tell whether the node has provably taken records for duplicates of other ones.
@@ -128,7 +146,7 @@ class Producers:
         stored = {fields["offset"]: _value_of(fields) for fields in page["records"]}
         return any(stored[at] != _value_of(fields) for at, fields in enumerate(sent, first) if at in stored)
 
-    def _acquire(self, scope: Hashable) -> _Producer | None:
+    def _acquire(self, scope: Scope) -> _Producer | None:
         # The monotonic clock may stand still while a process is a snapshot.
         now = time.time()
         if (pause := abs(now - self._used_at)) >= _SNAPSHOT_TIME:
@@ -142,7 +160,7 @@ class Producers:
                 return producer
         return None
 
-    def _release(self, scope: Hashable, producer: _Producer) -> None:
+    def _release(self, scope: Scope, producer: _Producer) -> None:
         self._idle.setdefault(scope, []).append(producer)
         if len(self._idle) > _SCOPES_MAX:
             self._idle.popitem(last=False)
