@@ -47,7 +47,7 @@ test.each([
   await (await client.schedule('s', times, RECORD)).stop();
   await change((state) => {
     const dueMs = state.afterMs + DAY_MS;
-    const target = { dueMs, clusterId: client.cluster.clusterId, topic: topic.name, topicId: topic.id, partition: 0 };
+    const target = { dueMs, clusterId: client.cluster.id, topic: topic.name, topicId: topic.id, partition: 0 };
     return { ...state, failedMs: dueMs, activeMs: dueMs, target };
   });
   if (isRecreated) {
