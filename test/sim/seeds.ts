@@ -135,6 +135,14 @@ export function testRegionSeeds(from: number, count: number): void {
   });
 }
 
+/** The seed runs without other applications, and must take each way back to the first region. */
+export function testUndoSeed(seed: number): void {
+  test(`seed ${seed} keeps every promise when it gives up its moves`, { timeout: TIMEOUT_MS }, async () => {
+    const { effects } = await run({ seed, regions: true, without: simulator.otherClients({ regions: true }, []) });
+    expect(UNDO_EFFECTS.filter((name) => effects[name] === undefined)).toEqual([]);
+  });
+}
+
 export function testRegressions(seeds: readonly RegressionSeed[]): void {
   describe('seeds that once failed', () => {
     test.each(seeds)('$options.seed: $reason', { timeout: TIMEOUT_MS }, async ({ options }) => {
@@ -262,6 +270,8 @@ const EFFECTS = [
   'job with steps done',
   'scheduled run done',
 ] as const;
+
+const UNDO_EFFECTS = ['switch undone', 'switch reinstated by force', 'promotion undone', 'lost position refused'];
 
 /** What runs with two clusters add. */
 const REGION_EFFECTS = [

@@ -25,6 +25,8 @@ export interface MirrorServiceParts {
   readonly source: Region;
   readonly target: Region;
   readonly topics: readonly string[];
+  /** The mirror's `-t`. */
+  readonly pattern: string;
   readonly stranded: Stranded;
 }
 
@@ -109,7 +111,7 @@ export class MirrorService {
       source: overSlowLink(world, it, it.connect(source.cluster)),
       target: it.sdk,
       sourceName: source.name,
-      topics: ['*'],
+      topics: [this.#parts.pattern],
       discarded: new Set(this.#discarded),
       log,
     };
@@ -141,10 +143,10 @@ export class MirrorService {
   }
 
   async #readStatus(): Promise<void> {
-    const { world, topics } = this.#parts;
+    const { world, topics, pattern } = this.#parts;
     const { process, sdk } = this.#monitor;
     const askedMs = world.nowMs;
-    const parts = { env: process.env, intervals: this.intervals, target: sdk, topics: ['*'] };
+    const parts = { env: process.env, intervals: this.intervals, target: sdk, topics: [pattern] };
     const rows = await readStatus(parts).catch(none);
     if (rows === undefined) return;
     this.#lastRows = rows;

@@ -22,10 +22,12 @@ import { Lineage, type TopicRules } from './lineage.ts';
 import { type Restore, restoreAll } from './live-restore.ts';
 import { MemoryFiles } from './memory-files.ts';
 import { MirrorService } from './mirror-service.ts';
+import { UNDO } from './plan.ts';
 import type { Region } from './region.ts';
 import { Repository } from './repository.ts';
 import { overSlowLink } from './slow-link.ts';
 import { Stranded } from './stranded.ts';
+import { Undoing } from './undoing.ts';
 import type { World } from './world.ts';
 
 const DRILL_TOPIC = 'drill';
@@ -92,6 +94,9 @@ export class Operator {
     }
     await this.#workAndStopMirror();
     await this.#finish();
+    if (!world.plan.has(UNDO)) return;
+    await this.#start(this.#standby);
+    await new Undoing(world, this.#active, this.#standby).run();
   }
 
   async #start(region: Region): Promise<void> {
@@ -263,7 +268,8 @@ export class Operator {
     const world = this.#world;
     const topics = this.#topics.map(({ name }) => name);
     const stranded = this.#stranded;
-    const mirror = new MirrorService({ world, source: this.#active, target: this.#standby, topics, stranded });
+    const regions = { source: this.#active, target: this.#standby };
+    const mirror = new MirrorService({ world, ...regions, topics, pattern: '*', stranded });
     this.#mirror = mirror;
     world.allowFaults(world.plan.chaosMs / 2);
     await mirror.catchUp();

@@ -51,6 +51,9 @@ const HABITS = [
 /** Restores come from a repository of incremental backups, and not from a file. */
 const REPOSITORY = 'repository';
 
+/** After the last move, an application gives up switches and promotions (undoing.ts). */
+export const UNDO = 'undo-move';
+
 /** Recovery points are times, and workers measure their leases, so no fault changes a clock. */
 const FAULTS: readonly Fault[] = [...PROCESS_FAULTS, ...NETWORK_FAULTS].filter(({ name }) => !name.startsWith('clock'));
 
@@ -71,6 +74,7 @@ export const REGION_KINDS: readonly string[] = [
   ...Object.keys(APPLICATIONS),
   ...HABITS,
   REPOSITORY,
+  UNDO,
   ...MIRROR_FAULTS,
   ...JOURNAL_KINDS,
   ...ARCHIVE_KINDS.filter((kind) => kind !== ARCHIVE),
@@ -105,6 +109,7 @@ export class RegionsPlan {
       ...applications.flatMap((name) => some([name], APPLICATION_CHANCES[name] ?? 0.35)),
       ...some([...HABITS, ...MIRROR_FAULTS], 0.35),
       ...some([REPOSITORY], 0.5),
+      ...some([UNDO], 0.25),
       ...some(
         FAULTS.map(({ name }) => name),
         0.1,

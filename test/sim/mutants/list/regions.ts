@@ -17,6 +17,28 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     alone: ['locks'],
   },
   {
+    id: 'skip-keeps-offsets',
+    mistake: 'The timeline of a switch that is given up continues at the tails.',
+    edits: [
+      {
+        file: 'src/machines/catalog/copies.ts',
+        from: 'const started = { clusterId, number, firstOffsets, resumesAt,',
+        to: 'const started = { clusterId, number, firstOffsets,',
+      },
+    ],
+    regions: ['undo-move'],
+    alone: [],
+  },
+  {
+    id: 'skip-keeps-tokens',
+    mistake: 'A forced reinstatement leaves the floor of fencing tokens where it is.',
+    edits: [
+      { file: 'src/broker/copies/demotion.ts', from: 'await raiseTokenFloor(parts).catch(failAsUnknown);', to: '' },
+    ],
+    regions: ['undo-move'],
+    alone: [],
+  },
+  {
     id: 'copy-takes-own-time',
     mistake: 'The leader of a copy gives each batch the present time instead of that of its source.',
     edits: [
