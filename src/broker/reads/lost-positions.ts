@@ -1,7 +1,7 @@
 /** Refuses a position that only a lost record can have led to. See protocol/lost-offsets.ts. */
 import type { Catalog, CatalogTopic } from '../../machines/index.ts';
 import { forked, LogError, timelinesOf } from '../../protocol/index.ts';
-import { lostRangeAt, lostRangesOf, SKIPPED_MIN } from '../../protocol/lost-offsets.ts';
+import { type LostRange, lostRangeAt, lostRangesOf, offsetsBetween, SKIPPED_MIN } from '../../protocol/lost-offsets.ts';
 
 /** How many records the first timeline can have lost. The offsets of a timeline that has skipped are further away. */
 const FIRST_LOSS_MAX = 2 ** 31;
@@ -39,4 +39,10 @@ export function expectNoLostOffsets(topic: CatalogTopic, partition: number): voi
   if (lostRangesOf(topic, partition).length === 0) return;
   const what = `Topic "${topic.name}" skips the offsets of lost records, so the command of 0.11.0 cannot copy it.`;
   throw new LogError('UNSUPPORTED', `${what} Upgrade the command.`, { details: { topic: topic.name, partition } });
+}
+
+/** Whether only lost offsets lie between a fork and the first offset, as after a trim up to the first new record. */
+export function isForkBefore(lost: readonly LostRange[], position: number, earliest: number): boolean {
+  const isFork = position < earliest && lost.some(({ from }) => from === position);
+  return isFork && offsetsBetween(lost, position, earliest) === 0;
 }

@@ -60,6 +60,16 @@ test('a consumer of lost records gets every new one, without a reset of its offs
   expect(log().match(/reads topic orders.*has lost/g)).toHaveLength(1);
 });
 
+test('a consumer at the fork gets every new record after a trim up to the first one', async () => {
+  const { client, connect } = await startNode();
+  const wire = await connect();
+  await produce(wire, 'orders', batchOf([{ value: 'kept' }]));
+  await skipOffsets(client, 'orders');
+  const { offset } = await client.topic('orders', utf8).append({ value: 'new' });
+  await client.admin.trim('orders', offset!);
+  expect(await fetchFrom(wire, 'orders', 1)).toMatchObject({ errorCode: 0, offsets: [offset] });
+});
+
 test('the node warns of a consumer that resumes below a removed tombstone, but not of a first read', async () => {
   const { client, connect, log } = await startNode({ compaction: { lagMsMax: 1_000 } });
   const [first, resumed] = [await connect(), await connect()];

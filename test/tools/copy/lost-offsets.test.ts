@@ -9,7 +9,7 @@ import { createCopy, EPOCH, listOf, openWriter } from '../../support/copies.ts';
 import { skipOffsets } from '../../support/wide-gap.ts';
 import { createJobs, Scene, work } from '../backup/support/scene.ts';
 import { Site } from '../backup/support/site.ts';
-import { copy, intercepted, Mirror, QUICK, Region } from '../mirror/support.ts';
+import { copy, intercepted, Mirror, QUICK, Region, until } from '../mirror/support.ts';
 
 const KINDS: readonly (readonly [string, Omit<TopicSpec, 'name'>])[] = [
   ['plain', {}],
@@ -155,6 +155,20 @@ test.for(['continued', 'promoted'])('a copy that ends just after the lost offset
   await append(eu.client, 'b');
   await (how === 'promoted' ? us.promote() : copy(eu, us, ['log']));
   expect(await lettersOf(us.client)).toBe(how === 'promoted' ? 'a' : 'ab');
+});
+
+test('a copy that ends at the fork follows a trim up to the first new record', async () => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 'log' });
+  await append(eu.client, 'a');
+  await skipOffsets(eu.client, 'log');
+  await copy(eu, us, ['log']);
+  const first = await append(eu.client, 'b');
+  await eu.admin.trim('log', first);
+  await using _mirror = new Mirror(eu, us);
+  await until('the trim', async () => (await us.client.topic('log').tail()).earliest === first);
+  await until('the record', async () => (await us.values('log')).join() === 'b');
 });
 
 test.for([
