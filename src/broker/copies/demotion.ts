@@ -15,13 +15,14 @@
  * The other cluster continues at the final tails. Before applications return from it without its records, a demotion
  * with `skipOffsets` raises the floor of fencing tokens after step 3, and then starts a timeline that skips the offsets
  * of those records. That entry applies only while the same demotion lasts, so the timeline starts exactly at the tails.
- * The topic stays demoted, so a crash changes nothing for applications. A repeated call adds an empty timeline.
+ * The topic stays demoted, so a crash changes nothing for applications. A repeated call adds an empty timeline,
+ * once the clock is far enough beyond the previous one.
  */
 
 import type { CatalogOutcome } from '../../machines/index.ts';
 import { LOST_OFFSETS_LEVEL } from '../../protocol/feature-level.ts';
 import { type Demotion, type FieldsOf, LATER_NUMBER_MIN, LogError } from '../../protocol/index.ts';
-import { resumeOffsetAt } from '../../protocol/lost-offsets.ts';
+import { clockOffsetAt, resumeOffsetAt, SKIPPED_MIN } from '../../protocol/lost-offsets.ts';
 import { failAsUnknown } from '../leaders/leader-requests.ts';
 import { expectLevel } from '../nodes/feature-level.ts';
 import type { CatalogHooks } from '../topics/topic-changes.ts';
@@ -29,6 +30,10 @@ import { type PromotionParts, randomTimelineNumber } from './promotion.ts';
 import { raiseTokenFloor } from './token-floor.ts';
 
 const REASONS: readonly Demotion['reason'][] = ['switch', 'failback', 'restore'];
+/** Covers SKIPPED_MIN, and a second of difference between the clocks of two nodes. */
+const CLOCK_WAIT_MS_MAX = 2_000;
+/** A timer can fire slightly before the wall clock has advanced as far. */
+const TIMER_MARGIN_MS = 50;
 
 /** Runs steps 1 to 3, or reinstates the topic. */
 export async function setDemotion(
@@ -49,11 +54,22 @@ export async function setDemotion(
   const tails = parts.topic().partitions.map(({ groupId }) => parts.finalTail(groupId));
   const firstOffsets = await Promise.all(tails).catch(failAsUnknown);
   if (fields.skipOffsets !== true) return;
+  await waitForClock(parts);
   await raiseTokenFloor(parts).catch(failAsUnknown);
   const number = randomTimelineNumber(parts.random, LATER_NUMBER_MIN);
   const resumesAt = resumeOffsetAt(parts.nowMs(), parts.topic(), firstOffsets);
   const skip = { kind: 'skip-offsets', topicId, epoch, number, firstOffsets, resumesAt } as const;
   expectApplied(topic, await parts.change(skip).catch(failAsUnknown));
+}
+
+/**
+ * A skip right after another one would find the clock too close, and jump 71 minutes ahead of it. Until the clock has
+ * caught up, all restores of one backup would then resume at the same offset. A clock that is further behind is wrong.
+ */
+async function waitForClock(parts: PromotionParts): Promise<void> {
+  const previous = Math.max(0, ...(parts.topic().timelines ?? []).map(({ resumesAt = 0 }) => resumesAt));
+  const leftMs = (previous + SKIPPED_MIN - clockOffsetAt(parts.nowMs())) / 1000;
+  if (leftMs > 0 && leftMs <= CLOCK_WAIT_MS_MAX) await parts.sleep(Math.ceil(leftMs) + TIMER_MARGIN_MS);
 }
 
 function expectApplied(topic: string, outcome: CatalogOutcome): void {

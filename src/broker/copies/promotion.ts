@@ -36,6 +36,7 @@ import { raiseTokenFloor } from './token-floor.ts';
 export interface PromotionParts {
   readonly random: Random;
   nowMs(): number;
+  sleep(ms: number): Promise<void>;
   /** The feature level of the cluster. */
   level(): number;
   /** The topic in this node's catalog. @throws LogError TOPIC_NOT_FOUND */

@@ -449,7 +449,8 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     const topic = (): CatalogTopic => routes.topic({ name });
     const change = (command: CatalogCommand): Promise<CatalogOutcome> => this.change(command, deadlineMs);
     const level = (): number => host.catalog.level;
-    return { random: env.random, nowMs: () => env.clock.nowMs(), level, topic, change, finalTail };
+    const time = { nowMs: () => env.clock.nowMs(), sleep: (ms: number) => sleep(env.timers, ms) };
+    return { random: env.random, ...time, level, topic, change, finalTail };
   }
 
   /** Resolves when the change is committed. The new replicas are created and catch up afterward. */
