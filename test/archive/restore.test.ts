@@ -143,6 +143,21 @@ test('it keeps partitions and offsets, says what it cannot know, and leaves the 
   expect((await site.client.admin.describeTopic('wide')).partitions).toHaveLength(5);
 });
 
+test('it names a recovery point only if every partition has objects', async () => {
+  await putObject(store, 0, 2);
+  await putObject(store, 0, 2, { partition: 2 });
+  const warningOf = async (): Promise<{ readonly warning: string; readonly times: readonly number[] }> => {
+    const { out, stderr } = await restore(undefined, '--output json');
+    const { warnings, partitions } = JSON.parse(out);
+    expect(stderr).toContain(warnings[0]);
+    return { warning: warnings[0], times: partitions.map((row: { lastAppendTimeMs: number }) => row.lastAppendTimeMs) };
+  };
+  expect((await warningOf()).warning).not.toContain('recovery point');
+  await putObject(store, 0, 10, { partition: 1 });
+  const { warning, times } = await warningOf();
+  expect(warning).toContain(`The recovery point is ${new Date(Math.min(...times)).toISOString()}.`);
+});
+
 describe('the description in the objects', () => {
   const inFolders = (): Archives => new Archives((clusterId) => new FolderStore(join(url, clusterId)));
 

@@ -10,6 +10,7 @@ import {
   type Choices,
   describeOffsets,
   expectDecided,
+  lastAppendTimeOf,
   listed,
   startOf,
   unknownsOf,
@@ -91,6 +92,7 @@ export const archiveRestore: Command = {
       const { described } = survey;
       const partitions = survey.partitions.map((surveyed) => rowOf(surveyed, choices));
       for (const object of partitions.flatMap(({ damaged }) => damaged)) terminal.caution(`${object} is unreadable.`);
+      const unknowns = listed('The archive does not know:', unknownsOf(survey, choices));
       const print = (isRestored: boolean, title: string): void => {
         const document = {
           topic: name,
@@ -98,13 +100,14 @@ export const archiveRestore: Command = {
           isRestored,
           described,
           partitions,
+          warnings: [unknowns],
         };
         terminal.out.writeText(renderDocument(output, document, () => `${title}\n${renderTable(COLUMNS, partitions)}`));
       };
       if (invocation.isOn('dry-run')) print(false, `${topic} (id ${survey.topicId}) in ${store.location}`);
       await terminal.out.flushed();
       expectDecided(survey, choices);
-      terminal.caution(listed('The archive does not know:', unknownsOf(survey, choices)));
+      terminal.caution(unknowns);
       if (invocation.isOn('dry-run')) return;
       const restoreWith = async (client: Client): Promise<void> => {
         await expectLevelMin(nodePlatform, client, 'cluster');
@@ -141,10 +144,9 @@ function gapChoiceOf(invocation: Invocation): Choices['atGaps'] {
 }
 
 function rowOf(surveyed: SurveyedPartition, choices: Choices): Row {
-  const { partition, nextOffset, objects, gaps, damaged } = surveyed;
+  const { partition, nextOffset, gaps, damaged } = surveyed;
   const firstOffset = startOf(surveyed, choices);
-  const times = objects.map(({ lastAppendTimeMs }) => lastAppendTimeMs);
-  const lastAppendTimeMs = times.length === 0 ? undefined : times.reduce((max, timeMs) => Math.max(max, timeMs));
+  const lastAppendTimeMs = lastAppendTimeOf(surveyed);
   const bytes = entryBytesFrom(surveyed, firstOffset);
   return { partition, firstOffset, nextOffset, bytes, lastAppendTimeMs, gaps, damaged };
 }

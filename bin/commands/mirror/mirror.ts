@@ -298,6 +298,7 @@ function failWith({ terminal }: Invocation, problems: readonly string[]): void {
 function print({ terminal, output }: Invocation, promoted: readonly Promoted[]): void {
   if (promoted.length === 0) throw new UsageError('no topic of these is a copy');
   terminal.out.writeText(renderDocument(output, promoted, () => describe(promoted)));
+  for (const line of new Set(promoted.flatMap(({ warnings }) => warnings))) terminal.caution(line);
   terminal.info(PRODUCERS_START_OVER);
 }
 

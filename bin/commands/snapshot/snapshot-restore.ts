@@ -4,7 +4,7 @@ import { type Client, nodePlatform } from '../../../src/client/index.ts';
 import { RESTORE_CLIENT_ID } from '../../../src/protocol/restores.ts';
 import { NODE_FILES } from '../../../src/tools/backup/files.ts';
 import { describePoint, restorePoint, USERS } from '../../../src/tools/backup/repository/restore-point.ts';
-import { type RestoreOptions, restoreBackup } from '../../../src/tools/backup/restore.ts';
+import { type RestoreOptions, type RestoreSummary, restoreBackup } from '../../../src/tools/backup/restore.ts';
 import type { ArchiveOptions } from '../../../src/tools/backup/skipped-records.ts';
 import { describeSummary, TOPIC_FLAG } from '../../../src/tools/backup/summary.ts';
 import { expectLevelMin } from '../../../src/tools/copy/level-check.ts';
@@ -56,8 +56,10 @@ export const snapshotRestore: Command = {
     const count = invocation.text('replicas');
     const replicas = count === undefined ? undefined : parseCount('--replicas', count, 1);
     const options = { topics: invocation.list('topic'), as: invocation.text('as'), replicas, report: terminal };
-    const print = (summary: object, text: string): void =>
+    const print = (summary: RestoreSummary, text: string): void => {
       terminal.out.writeText(renderDocument(output, summary, () => `restored and verified from ${text}`));
+      for (const line of summary.warnings) terminal.caution(line);
+    };
     const asRestore = (
       use: (client: Client, parts: ArchiveOptions & Pick<RestoreOptions, 'omit' | 'keepOffsets'>) => Promise<void>,
     ): Promise<void> =>

@@ -45,10 +45,12 @@ export function planUndo(topic: TopicInfo, forks: readonly Fork[]): Undo {
   };
 }
 
-/** The notice that the operator gets before confirming. */
-export function undoNoticeOf({ skipsOffsets }: Undo): string {
+/** The notice that the operator gets before confirming. @param topic The topic in the source. */
+export function undoNoticeOf(topic: TopicInfo, { skipsOffsets }: Undo): string {
   if (skipsOffsets) return `In the source, ${OFFSETS_SKIP}.`;
-  return 'The source keeps its offsets, so reset each reader that has saved an offset of the target.';
+  const readers = 'The source keeps its offsets, so reset each reader that has saved an offset of the target.';
+  if (topic.demotion !== undefined) return readers;
+  return `Applications that return to the source before this undo can get lower fencing tokens. ${readers}`;
 }
 
 /** The notice that the operator gets afterward. */

@@ -270,8 +270,12 @@ describe('a switch', () => {
     await join(us.client);
     await expect(switchTo(eu, us)).rejects.toMatchObject({ code: 'GROUP_IN_USE', message: /"billing"/ });
     expect((await eu.admin.describeTopic('orders')).demotionEpoch).toBeUndefined();
-    const { stderr } = await logdriveOk(['mirror', 'switch', '--from', eu.url, '--to', us.url, '--force']);
+    const flags = ['--from', eu.url, '--to', us.url, '--force', '--output', 'json'];
+    const { stdout, stderr } = await logdriveOk(['mirror', 'switch', ...flags]);
     expect(String(stderr)).toContain('orders: group billing has members in the target');
+    const warning = 'group billing has kept its positions in the target, so it can repeat its committed output.';
+    expect(JSON.parse(String(stdout)).flatMap(({ warnings }: { warnings: string[] }) => warnings)).toEqual([warning]);
+    expect(String(stderr)).toContain(warning);
   });
 
   test('reinstates its topics if the standby joins after the demotion', async () => {

@@ -3,6 +3,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type Client, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
+import { SKIPPED_MIN } from '../../../src/protocol/lost-offsets.ts';
 import { setDemotion, skipOffsets } from '../../../src/tools/copy/demotion.ts';
 import { demotedIn, reinstate, reinstateUnchecked } from '../../../src/tools/mirror/reinstatement.ts';
 import { switchOver } from '../../../src/tools/mirror/switch.ts';
@@ -208,6 +209,8 @@ test('giving up the promotion of a lagging copy keeps the offsets of a demoted s
   {
     await using mirror = new Mirror(eu, us);
     await mirror.logged('reset each reader that has saved an offset of the target');
+    // No application can return to a demoted topic.
+    expect(mirror.log).not.toContain('lower fencing tokens');
   }
   await using mirror = new Mirror(eu, us, { discarded: await flagsOf() });
   await mirror.logged('is a copy again: run mirror reinstate');
@@ -238,6 +241,16 @@ test('a skip starts no timeline if the topic is reinstated before it', async () 
   expect(await append(eu, 'a2')).toBe(2);
 });
 
+test('a repeated skip stays at the clock, so that two later restores get different offsets', async () => {
+  await demote();
+  const demoted = await eu.admin.describeTopic('orders');
+  for (let count = 0; count < 2; count += 1) await skipOffsets(eu.client, demoted);
+  const [, first, second] = (await eu.admin.describeTopic('orders')).timelines!;
+  const skipped = second!.resumesAt! - first!.resumesAt!;
+  expect(skipped).toBeGreaterThanOrEqual(SKIPPED_MIN);
+  expect(skipped).toBeLessThan(2 ** 32);
+});
+
 test('a reinstatement after a dead restore keeps offsets and tokens', async () => {
   await setDemotion(eu.client, await eu.admin.describeTopic('orders'), { reason: 'restore', clusterId: 'us' });
   await force();
@@ -258,6 +271,7 @@ test.for([
     {
       await using mirror = new Mirror(eu, us);
       await mirror.logged('reset each reader that has saved an offset of the target');
+      await mirror.logged('return to the source before this undo can get lower fencing tokens');
     }
     await using mirror = new Mirror(eu, us, { discarded: await flagsOf() });
     await mirror.logged('is a copy again: start');

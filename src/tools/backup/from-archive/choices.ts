@@ -70,12 +70,24 @@ export function unknownsOf({ partitions, partitionsMin, described }: TopicSurvey
       : [`Changes of the topic after its last upload. It had ${countOf(described.partitions, 'partition')} then.`];
   return [
     ...(empty.length > 0 ? [`The offsets of partitions without objects. These begin at 0: ${empty.join(', ')}.`] : []),
-    'The newest records, which were not uploaded yet.',
+    `The newest records, which were not uploaded yet.${empty.length > 0 ? '' : recoveryPointIn(partitions)}`,
     ...settings,
-    "The topic's delayed records and schedules.",
+    "The topic's delayed records, prepared records and schedules.",
     'The positions of consumer groups. Set them before the consumers start.',
     'Trims whose objects were not deleted yet. Those records return, so trim them again.',
   ];
+}
+
+/** Each partition is uploaded separately, so the one whose objects end first limits the recovery point. */
+function recoveryPointIn(partitions: readonly SurveyedPartition[]): string {
+  const ends = partitions.map(lastAppendTimeOf);
+  if (ends.length === 0 || ends.includes(undefined)) return '';
+  return ` The recovery point is ${new Date(Math.min(...(ends as number[]))).toISOString()}.`;
+}
+
+export function lastAppendTimeOf({ objects }: SurveyedPartition): number | undefined {
+  const times = objects.map(({ lastAppendTimeMs }) => lastAppendTimeMs);
+  return times.length === 0 ? undefined : times.reduce((max, timeMs) => Math.max(max, timeMs));
 }
 
 export function describeOffsets({ firstOffset, nextOffset }: OffsetRange): string {
