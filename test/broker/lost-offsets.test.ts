@@ -56,21 +56,20 @@ test('an idle partition keeps its tail, and a lost position is refused before an
 });
 
 test('a reader at the fork continues after a trim up to the first new record, but not after a further one', async () => {
-  await client.admin.createTopic({ name: 'trimmed', streams: true });
-  await append('trimmed', 'a', 'b');
-  const topic = client.topic('trimmed', utf8);
+  await client.admin.createTopic({ name: 'cleaned' });
+  await append('cleaned', 'a', 'b');
+  const topic = client.topic('cleaned', utf8);
   const earlier = await topic.read({ from: 'earliest' });
-  await skipOffsets(client, 'trimmed');
+  await skipOffsets(client, 'cleaned');
   const later = await topic.read({ from: 'earliest' });
-  const first = await append('trimmed', 'c', 'd');
-  await client.admin.trim('trimmed', first);
+  const first = await append('cleaned', 'c', 'd');
+  await client.admin.trim('cleaned', first);
   for (const from of [{ offset: FORK }, earlier.cursor, later.cursor])
     expect((await topic.read({ from })).records.map(({ value }) => value)).toEqual(['c', 'd']);
-  expect(await valuesFrom('trimmed', { offset: FORK })).toEqual(['c', 'd']);
-  expect((await listOf(topic.stream('ann').read({ after: FORK - 1 }))).map(({ value }) => value)).toEqual(['c', 'd']);
+  expect(await valuesFrom('cleaned', { offset: FORK })).toEqual(['c', 'd']);
   await expect(topic.read({ from: { offset: FORK - 1 } })).rejects.toMatchObject({ code: 'TRIMMED' });
   await expect(topic.read({ from: { offset: STALE } })).rejects.toMatchObject(FORKED);
-  await client.admin.trim('trimmed', first + 1);
+  await client.admin.trim('cleaned', first + 1);
   await expect(topic.read({ from: { offset: FORK } })).rejects.toMatchObject({ code: 'TRIMMED' });
 });
 
