@@ -3,7 +3,6 @@
  * The commands print these lines on stderr, and as `warnings` in their JSON output.
  */
 import { HIDDEN_TOPIC } from '../../protocol/index.ts';
-import type { GroupValue } from '../state/index.ts';
 
 export interface Recovery {
   readonly topics: readonly string[];
@@ -11,7 +10,7 @@ export interface Recovery {
   readonly atMs: number | undefined;
   readonly hasQueues: boolean;
   /** The groups whose positions in these topics were copied. */
-  readonly groups: readonly Pick<GroupValue, 'name' | 'targets'>[];
+  readonly groups: readonly { readonly name: string; readonly targets?: readonly string[] }[];
 }
 
 export function recoveryWarnings({ topics, atMs, hasQueues, groups }: Recovery): readonly string[] {

@@ -1,7 +1,7 @@
 /**
- * The last act of a run with `undo-move`: an application moves to the other region, works there, and returns without those
- * records, as "Undo a promotion" in docs/losing-a-region.md says. It has a topic and a lock of its own, and begins
- * after all other applications have ended, so it changes nothing in their history.
+ * The last act of a run with `undo-move`: an application moves to the other region, works there, and returns without
+ * those records, as "Undo a promotion" in docs/losing-a-region.md says. It has a topic and a lock of its own, and
+ * begins after all other applications have ended, so it changes nothing in their history.
  *
  * No offset names two records, the fencing token rises with each owner, and a reader of a record that was given up is
  * refused.
