@@ -227,22 +227,106 @@ test('a late refusal still runs the `finally` of its branch', async () => {
   await reaches('dead');
 });
 
-test.each<[string, (approval: Promise<unknown>, ask: Promise<unknown>) => Promise<unknown>]>([
-  ['beside it', (approval, ask) => Promise.all([approval, ask])],
-  ['before it is awaited', (approval, ask) => ask.then(() => approval)],
-])('a step that other work delays until its job waits is reported: %s', async (_, combine) => {
-  const { work, step, effects, reaches } = await scene();
-  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-  onTestFinished(() => write.mockRestore());
-  work((job) =>
-    combine(
-      job.waitFor('approval'),
-      pause(1_000).then(() => step(job, 'ask')),
-    ),
-  );
-  await reaches('postponed');
-  await eventually(() => write.mock.calls.join().includes('Step "ask" does not run'), { what: 'the warning' });
-  expect(effects).toEqual([]);
+describe('a step that awaits another call', () => {
+  const caught = async (call: Promise<unknown>): Promise<unknown> => {
+    try {
+      return await call;
+    } catch {
+      return false;
+    }
+  };
+
+  test.each<[string, (call: Promise<unknown>) => unknown]>([
+    ['try', caught],
+    ['catch()', (call) => call.catch(() => false)],
+    ['Promise.allSettled()', (call) => Promise.allSettled([call])],
+  ])('ends the job if it catches the error with %s, so that the call does not run again', async (_, use) => {
+    const { queue, id, work, step, effects } = await scene();
+    work(async (job) => {
+      const card = step(job, 'card', { fails: 1, ms: 100 });
+      await job.step('decide', () => use(card));
+      throw new Error('The database is down.');
+    });
+    await expect(queue.result(id)).rejects.toThrow('Step "decide" has awaited another step or wait');
+    expect(effects).toEqual(['card']);
+    expect((await queue.getJob(id))?.steps?.map((entry) => entry.kind)).toEqual(['attempt']);
+  });
+
+  test('is retried with that call if it does not catch the error', async () => {
+    const { queue, id, work, step, effects } = await scene();
+    work((job) => {
+      const card = step(job, 'card', { fails: 1, ms: 100 });
+      return job.step('mail', () => card);
+    });
+    expect([await queue.result(id), effects]).toEqual(['card', ['card', 'card']]);
+  });
+
+  test('stores nothing if it catches the error of a wait', async () => {
+    const { queue, id, work } = await scene();
+    work((job) => {
+      const approval = job.waitFor('approval');
+      return job.step('decide', () => approval.catch(() => false));
+    });
+    await expect(queue.result(id)).rejects.toThrow('has returned without its result');
+  });
+
+  test('gets a result that the handler has already received', async () => {
+    const { queue, id, work, step } = await scene();
+    await queue.answer(id, 'approval', 'yes');
+    work(async (job) => {
+      const calls = [step(job, 'card'), job.waitFor('approval')];
+      await Promise.all(calls);
+      return await job.step('mail', () => Promise.all(calls));
+    });
+    expect(await queue.result(id)).toEqual(['card', 'yes']);
+  });
+});
+
+describe('a call that other work delays until its job waits', () => {
+  test.each<[string, (approval: Promise<unknown>, ask: Promise<unknown>) => Promise<unknown>]>([
+    ['beside the wait', (approval, ask) => Promise.all([approval, ask])],
+    ['before the wait is awaited', (approval, ask) => ask.then(() => approval)],
+  ])('runs once, without an answer: %s', async (_, combine) => {
+    const { queue, id, work, step, effects, failures, reaches } = await scene();
+    work((job) =>
+      combine(
+        job.waitFor('approval'),
+        pause(1_000).then(() => step(job, 'ask')),
+      ),
+    );
+    await pause(30_000);
+    expect([effects, (await queue.getJob(id))?.state]).toEqual([['ask'], 'postponed']);
+    await queue.answer(id, 'approval', true);
+    await reaches('completed');
+    expect([effects, failures]).toEqual([['ask'], []]);
+  });
+
+  test('runs in each branch, and after each pause of a branch', async () => {
+    const { work, step, effects, failures } = await scene();
+    const ask = async (job: Job<number, unknown>, ms: number): Promise<void> => {
+      for (const name of ['mail', 'call']) await pause(ms).then(() => step(job, `${name} ${ms}`));
+    };
+    work((job) => Promise.all([job.sleep('grace', 86_400_000), ask(job, 300), ask(job, 4_000)]));
+    await pause(120_000);
+    expect([effects.toSorted(), failures]).toEqual([['call 300', 'call 4000', 'mail 300', 'mail 4000'], []]);
+  });
+
+  test('begins its deadline, if it is a sleep', async () => {
+    const { queue, id, work } = await scene();
+    work((job) => Promise.race([job.waitFor('approval'), pause(500).then(() => job.sleep('limit', 5_000))]));
+    await pause(30_000);
+    expect((await queue.getJob(id))?.state).toBe('completed');
+  });
+
+  test('is reported if the work takes far longer in the next attempt', async () => {
+    const { work, step, effects } = await scene();
+    const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+    onTestFinished(() => write.mockRestore());
+    const delays = [100, 5_000];
+    work((job) => Promise.all([job.waitFor('approval'), pause(delays.shift()).then(() => step(job, 'ask'))]));
+    await eventually(() => write.mock.calls.join().includes('step "ask" after other work'), { what: 'the warning' });
+    expect(effects).toEqual([]);
+  });
 });
 
 describe('an error that ends the attempt is retried, and reported as it was thrown', () => {
