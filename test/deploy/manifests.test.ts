@@ -49,7 +49,6 @@ describe('the image', () => {
     );
     const files: readonly { readonly path: string }[] = packed[0].files;
     for (const { path } of files) {
-      if (!/^(bin|dist\/bin|package\.json)/.test(path)) continue;
       await mkdir(join(folder, dirname(path)), { recursive: true });
       await cp(path, join(folder, path));
     }
