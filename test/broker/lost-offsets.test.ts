@@ -73,6 +73,25 @@ test('a reader at the fork continues after a trim up to the first new record, bu
   await expect(topic.read({ from: { offset: FORK } })).rejects.toMatchObject({ code: 'TRIMMED' });
 });
 
+test.for(['topic', 'stream'])(
+  'a read of a stream continues at the fork after such a trim of the %s',
+  async (trimmed) => {
+    const name = `cleaned-${trimmed}`;
+    await restored({ name, streams: true });
+    const first = await append(name, 'c', 'd');
+    const stream = client.topic(name, utf8).stream('ann');
+    await (trimmed === 'topic' ? client.admin.trim(name, first) : stream.trim(first));
+    // A read that follows an open stream never ends.
+    await stream.close();
+    for (const follow of [false, true]) {
+      const records = await listOf(stream.read({ after: FORK - 1, follow }));
+      expect(records.map(({ value }) => value)).toEqual(['c', 'd']);
+      await expect(listOf(stream.read({ after: FORK - 2, follow }))).rejects.toMatchObject({ code: 'TRIMMED' });
+      await expect(listOf(stream.read({ after: FORK, follow }))).rejects.toMatchObject(FORKED);
+    }
+  },
+);
+
 test('a partition that is added later skips too, because the lost topic may have had it', async () => {
   await restored({ name: 'grown' });
   await client.admin.setPartitions('grown', 2);
