@@ -240,6 +240,31 @@ test('a cursor notices the fork after exactly the records before it are trimmed'
   await expect(reading).rejects.toMatchObject({ code: 'STALE_TOKEN', details: { resumeOffset: 1 } });
 });
 
+test('a cursor before a trimmed gap notices an earlier fork, also on a node without a replica', async () => {
+  const cluster = await withRecords();
+  const from = { kind: 'offset', offset: 2 } as const;
+  const request = { topic: { name: 't' }, partition: 0, start: from, bytesMax: 1, waitMs: 0, level: 'any' } as const;
+  const seen = seenIn(await cluster.wait(cluster.broker('n1').read(request)));
+  await cluster.stop('n1');
+  await changeEnd(cluster, (bytes) => bytes.fill(0, bytes.indexOf('paid')));
+  await acceptEnd(cluster.node('n1').disk, '/data', 1, true);
+  await start(cluster, 'n1');
+  for (const value of ['new', 'doomed']) await append(cluster, 'n1', value);
+  await cluster.stop('n1');
+  await lose(cluster, 'n1', 'doomed');
+  await start(cluster, 'n1');
+  await cluster.wait(cluster.broker('n1').run('takeSnapshot', { topic: 't', partition: 0 }));
+  await append(cluster, 'n1', 'next');
+  await cluster.wait(cluster.broker('n1').run('trim', { topic: 't', before: RESUMED + 1 }));
+  await cluster.time.advance(3_000);
+  await cluster.stop('n1');
+  await start(cluster, 'n1');
+  for (const id of ['n1', 'n2']) {
+    const reading = cluster.wait(cluster.broker(id).read({ ...request, seen }));
+    await expect(reading, id).rejects.toMatchObject({ code: 'STALE_TOKEN', details: { resumeOffset: 1 } });
+  }
+});
+
 test('a cursor in a gap learns of an earlier fork that only the terms show', async () => {
   const cluster = await started(['n1']);
   await cluster.createTopic('t', { replicas: 1 });

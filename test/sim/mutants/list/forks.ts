@@ -134,7 +134,7 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'trim-hides-a-fork',
     mistake: 'A cursor at the earliest offset is not compared with the timelines.',
-    edits: [{ file: 'src/broker/reads/start-offsets.ts', from: 'earliest > fork', to: 'false' }],
+    edits: [{ file: 'src/broker/reads/start-offsets.ts', from: '&& offset > fork', to: '&& false' }],
     test: LOSS_TEST,
   },
   {
