@@ -54,8 +54,9 @@ export async function setDemotion(
   const tails = parts.topic().partitions.map(({ groupId }) => parts.finalTail(groupId));
   const firstOffsets = await Promise.all(tails).catch(failAsUnknown);
   if (fields.skipOffsets !== true) return;
-  await waitForClock(parts);
   await raiseTokenFloor(parts).catch(failAsUnknown);
+  // This is the last wait, because the skip of a concurrent call can be applied during any other.
+  await waitForClock(parts);
   const number = randomTimelineNumber(parts.random, LATER_NUMBER_MIN);
   const resumesAt = resumeOffsetAt(parts.nowMs(), parts.topic(), firstOffsets);
   const skip = { kind: 'skip-offsets', topicId, epoch, number, firstOffsets, resumesAt } as const;
