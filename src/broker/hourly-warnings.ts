@@ -1,13 +1,12 @@
 /** Logs warnings whose cause can recur with every request or tick, at most once an hour for each subject. */
 import type { Env, LogFields } from '../base/env.ts';
+import { RepeatFilter } from '../base/repeat-filter.ts';
 
 const WINDOW_MS = 3_600_000;
-const LINES_PER_WINDOW = 100;
 
 export class HourlyWarnings {
   readonly #env: Pick<Env, 'clock' | 'logger'>;
-  readonly #logged = new Set<string>();
-  #windowEndMs = Number.NEGATIVE_INFINITY;
+  readonly #repeats = new RepeatFilter(WINDOW_MS);
 
   constructor(env: Pick<Env, 'clock' | 'logger'>) {
     this.#env = env;
@@ -18,14 +17,7 @@ export class HourlyWarnings {
    * @param details Further fields, which do not make a warning a new one.
    */
   warn(subject: LogFields, message: string, details: LogFields = {}): void {
-    const nowMs = this.#env.clock.monotonicMs();
-    if (nowMs >= this.#windowEndMs) {
-      this.#logged.clear();
-      this.#windowEndMs = nowMs + WINDOW_MS;
-    }
-    const line = `${JSON.stringify(subject)} ${message}`;
-    if (this.#logged.has(line) || this.#logged.size >= LINES_PER_WINDOW) return;
-    this.#logged.add(line);
+    if (!this.#repeats.admit(`${JSON.stringify(subject)} ${message}`, this.#env.clock.monotonicMs())) return;
     this.#env.logger.warn({ ...subject, ...details }, message);
   }
 }

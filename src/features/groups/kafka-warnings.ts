@@ -1,5 +1,6 @@
 /** Logs that a Kafka group will skip or repeat records, because Kafka's protocol cannot tell its consumers. */
 import type { Env } from '../../base/env.ts';
+import { RepeatFilter } from '../../base/repeat-filter.ts';
 import type { KnownTopics } from './known-topics.ts';
 import { type Group, type PositionSave, rowOf, rowsOf } from './machine/index.ts';
 
@@ -12,8 +13,7 @@ const REPEAT_MS = 60_000;
 export class KafkaGroupWarnings {
   readonly #env: Env;
   readonly #topics: KnownTopics;
-  /** The monotonic time at which a rewind of each group was last logged. */
-  readonly #rewoundAtMs = new WeakMap<Group, number>();
+  readonly #rewinds = new RepeatFilter(REPEAT_MS);
 
   constructor(env: Env, topics: KnownTopics) {
     this.#env = env;
@@ -33,10 +33,7 @@ export class KafkaGroupWarnings {
     if (group === undefined) return;
     const savedIn = (row: PositionSave): number => rowOf(group, row)?.position?.next ?? 0;
     const row = rows.find((each) => each.next < savedIn(each));
-    if (row === undefined) return;
-    const nowMs = this.#env.clock.monotonicMs();
-    if (nowMs - (this.#rewoundAtMs.get(group) ?? Number.NEGATIVE_INFINITY) < REPEAT_MS) return;
-    this.#rewoundAtMs.set(group, nowMs);
+    if (row === undefined || !this.#rewinds.admit(group.name, this.#env.clock.monotonicMs())) return;
     const where = { consumerGroup: group.name, topic: this.#topics.nameOf(row.topicId), partition: row.partition };
     const advice = 'Unless you have asked for that, the commit was late. Check the group for repeated work.';
     this.#env.logger.warn({ ...where, from: savedIn(row), to: row.next, advice }, REWOUND);
