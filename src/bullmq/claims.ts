@@ -31,6 +31,7 @@ import { checkReplaced, dropQueued, type FoundJob, inspect, isQueued, statusOf }
 import { recordOf, type StoredJob } from './records.ts';
 import type { Store } from './store.ts';
 import { sleep } from './timing.ts';
+import { skipWarning } from './warnings.ts';
 
 export interface Claim {
   readonly name: string;
@@ -95,7 +96,7 @@ export async function standingOf(store: Store, id: string): Promise<Standing> {
 /** Warns if the job of an open claim was stored so late that another call has given the claim to its own job. */
 export async function checkLateJob(store: Store, id: string, { name, atMs }: Claim): Promise<void> {
   if (Date.now() - atMs < PATIENCE_MS) return;
-  const present = await store.cells.get<Claim>(CLAIMS + id);
+  const present = await store.cells.get<Claim>(CLAIMS + id).catch(skipWarning);
   if (present !== undefined && present.name !== name) store.warnings.onStalledAdd();
 }
 

@@ -100,12 +100,7 @@ async function addOpenly(
   if (isNew && (keepNameMs > 0 || (replaced && hasChanged))) {
     await store.cells.update<Claim>(cell.name, (now) => (now?.name === claim.name ? { ...claim, ref } : now));
   }
-  if (isNew) {
-    // The job is stored, so a failed check must not fail the call.
-    await (replaced ? checkReplaced(store, replaced.job) : checkLateJob(store, deduplicationId, claim)).catch(
-      store.report,
-    );
-  }
+  if (isNew) await (replaced ? checkReplaced(store, replaced.job) : checkLateJob(store, deduplicationId, claim));
   const id = store.ids.automaticIdOf(ref);
   if (replaced) announceReplacement(store, job, id, replaced.id);
   if (isNew) announceJob(store, id, job);

@@ -1,5 +1,6 @@
 /** Warns of jobs that differ from Redis in a way that BullMQ's interface cannot report. */
-import { nodePlatform } from '../client/index.ts';
+import { RepeatFilter } from '../base/repeat-filter.ts';
+import { LogError, nodePlatform } from '../client/index.ts';
 import { monotonicMs } from './timing.ts';
 
 type Cause = 'replacement' | 'stalled-add' | 'stalled-keeper' | 'expired-job' | 'expired-id';
@@ -8,10 +9,15 @@ type Cause = 'replacement' | 'stalled-add' | 'stalled-keeper' | 'expired-job' | 
 const REPEAT_MS = 60_000;
 const IDEMPOTENT = 'Make the processor idempotent.';
 
-/** The warnings of one queue. They have no id that the application has chosen. */
+/** Handles the failure of a read that serves only a warning, which must not fail the application's call. */
+export function skipWarning(error: unknown): undefined {
+  if (!LogError.is(error)) throw error;
+}
+
+/** The warnings of one queue. They contain no id that the application has chosen. */
 export class Warnings {
   readonly #topic: string;
-  readonly #writtenAtMs = new Map<Cause, number>();
+  readonly #repeats = new RepeatFilter(REPEAT_MS);
 
   constructor(topic: string) {
     this.#topic = topic;
@@ -45,9 +51,6 @@ export class Warnings {
   }
 
   #warn(cause: Cause, line: string): void {
-    const nowMs = monotonicMs();
-    if (nowMs - (this.#writtenAtMs.get(cause) ?? Number.NEGATIVE_INFINITY) < REPEAT_MS) return;
-    this.#writtenAtMs.set(cause, nowMs);
-    nodePlatform.warn(`logdrive: ${line}`);
+    if (this.#repeats.admit(cause, monotonicMs())) nodePlatform.warn(`logdrive: ${line}`);
   }
 }

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { JobsOptions } from 'bullmq';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { createBackendFactory } from '../../src/bullmq/index.ts';
-import { nodePlatform } from '../../src/client/index.ts';
+import { type Admin, LogError, nodePlatform } from '../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 import { Application, HOUR_MS, namesOf, TOKEN } from './scenarios/application.ts';
 
@@ -60,21 +60,39 @@ test('by default, a failed job and every jobId stay, and the data of a completed
 
 test.for<[string, (id: string) => Promise<unknown>, string, JobsOptions]>([
   ['getJob()', (id) => app.queue.getJob(id), 'found no job', { jobId: 'welcome' }],
-  ['getJob() with an automatic id', (id) => app.queue.getJob(id), 'found no job', {}],
   ['getJobState()', (id) => app.queue.getJobState(id), 'found no job', { jobId: 'welcome' }],
   ['getJobLogs()', (id) => app.queue.getJobLogs(id), 'found no job', { jobId: 'welcome' }],
   ['add()', (jobId) => app.queue.add('again', {}, { jobId }), 'was not added', { jobId: 'welcome' }],
 ])('%s warns of an expired job, and of no other', async ([, meet, text, opts]) => {
   const warn = vi.spyOn(nodePlatform, 'warn').mockReturnValue();
   const id = await finish('good', opts);
-  const removed = await finish('good', { ...(opts.jobId && { jobId: 'removed' }), removeOnComplete: true });
+  const removed = await finish('good', { jobId: 'removed', removeOnComplete: true });
   for (const each of [id, removed, 'unknown']) await meet(each);
   await pass(15);
-  if (opts.jobId) await meet(removed);
+  await meet(removed);
   expect(warn).not.toHaveBeenCalled();
   await meet(id);
   await meet(id);
   expect(warn.mock.calls).toEqual([[expect.stringMatching(`${text}.*has expired`)]]);
+});
+
+test('a removed job with an automatic id never passes for an expired one', async () => {
+  const warn = vi.spyOn(nodePlatform, 'warn').mockReturnValue();
+  const id = await finish('good', { removeOnComplete: true });
+  await pass(15);
+  expect(await app.queue.getJob(id)).toBeUndefined();
+  expect(warn).not.toHaveBeenCalled();
+});
+
+test('a failed check for an expired job does not fail the lookup', async () => {
+  await finish('good', {});
+  const prototype: Admin = Object.getPrototypeOf(broker.client().admin);
+  const { run } = prototype;
+  vi.spyOn(prototype, 'run').mockImplementation(async function (this: Admin, name, fields, options) {
+    if (name === 'jobResult') throw new LogError('OVERLOADED');
+    return await run.call(this, name, fields, options);
+  });
+  expect(await app.queue.getJob('unknown')).toBeUndefined();
 });
 
 test('a job whose id an expired job has replaces no other', async () => {
