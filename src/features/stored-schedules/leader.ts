@@ -25,11 +25,18 @@ import {
   type Rights,
   type StoredSchedule,
 } from '../../protocol/index.ts';
-import { advanced, redefined, requested, type Times, withDueOwed } from '../../protocol/schedule/index.ts';
+import {
+  advanced,
+  dropsOwedRuns,
+  expectOwedRunsKept,
+  redefined,
+  requested,
+  type Times,
+  withDueOwed,
+} from '../../protocol/schedule/index.ts';
 import type { Authors } from './authors.ts';
 import type { ScheduleCalls } from './calls.ts';
 import { describe } from './descriptions.ts';
-import { dropsOwedRuns } from './hazards.ts';
 import type { Row, ScheduleTable } from './machine/index.ts';
 import { findPage, PAGE_ROWS_MAX, type Page } from './pages.ts';
 import { findProblems, type StoredProblems } from './problems.ts';
@@ -95,10 +102,7 @@ export class ScheduleLeader implements Leader {
     const current = progress.pausedBy === 'user' ? advanced(progress.state, nowMs) : progress.state;
     const state = { ...redefined(current, { cron, everyMs, timeZone, missed }, nowMs), failure: undefined };
     const hadEnded = progress.finishedMs !== undefined || progress.isRevoked === true;
-    if (!hadEnded && dropsOwedRuns(current, state)) {
-      const what = `Another change of its times would drop overdue runs of schedule "${before.name}".`;
-      throw new LogError('INVALID', `${what} Keep the stored times until those runs are done, or use missed: 'one'.`);
-    }
+    if (!hadEnded) expectOwedRunsKept(before.name, current, state);
     const skipUntilMs = hadEnded ? nowMs : progress.skipUntilMs;
     // A finished schedule gets a new `finishedMs`, so it is not forgotten while an application keeps storing it.
     return { ...progress, state, isRevoked: undefined, skipUntilMs, finishedMs: undefined };

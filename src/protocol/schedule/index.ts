@@ -3,6 +3,7 @@ export * from './attempt.ts';
 export * from './cron.ts';
 export * from './cron-expression.ts';
 export * from './format.ts';
+export * from './hazards.ts';
 export * from './shared-id.ts';
 export * from './state.ts';
 export * from './status.ts';

@@ -80,6 +80,7 @@ test.each([
       ({ code }) => code,
     ),
   ).toBe(outcome);
+  if (missed === 'all') await expect(define(9)).rejects.toThrow(`everyMs: ${HOUR_MS + 8}`);
   // The stored times are still accepted.
   await define(8);
 });
