@@ -109,15 +109,12 @@ test('the early deletion of history is reported', async () => {
   expect(warningsOf(cluster, 'deleted early')).toEqual([{ topic: 'mails' }]);
 });
 
-test.each([
-  ['isFull', 'dropped jobs get none'],
-  ['isForgetting', 'forgets which'],
-] as const)('a queue reports that its table of outcomes %s', async (state, text) => {
+test('a queue reports that its unwritten history is at its limit', async () => {
   const cluster = await withQueue(1, {}, {}, ONE);
   await work(cluster, 1, 'ack');
   await cluster.time.advance(2_000);
   expect(warningsOf(cluster)).toEqual([]);
-  vi.spyOn(Outcomes.prototype, state, 'get').mockReturnValue(true);
+  vi.spyOn(Outcomes.prototype, 'isFull', 'get').mockReturnValue(true);
   await cluster.time.advance(2_000);
-  expect(warningsOf(cluster, text)).toEqual([{ ...QUEUE, partition: 0 }]);
+  expect(warningsOf(cluster, 'dropped jobs get none')).toEqual([{ ...QUEUE, partition: 0 }]);
 });

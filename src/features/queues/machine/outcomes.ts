@@ -82,11 +82,6 @@ export class Outcomes {
     return this.#pending.length >= PENDING_HISTORY_MAX.rows || this.#pendingBytes >= PENDING_HISTORY_MAX.bytes;
   }
 
-  /** Whether the next range of dropped jobs displaces the lowest one. */
-  get isForgetting(): boolean {
-    return this.#dropped.runCount >= DROPPED_RANGES_MAX;
-  }
-
   /** @param offset A job that is settled and not dead. */
   stateOf(offset: number): FinishedState {
     if (this.#dropped.has(offset)) return 'dropped';
