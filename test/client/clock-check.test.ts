@@ -16,7 +16,9 @@ test.each([
   const clock = { ...nodePlatform.clock, nowMs: () => Date.now() - minutes * 60_000 };
   const client = createClient({ ...nodePlatform, clock, warn: (line) => void warnings.push(line) }, [broker.url!], {});
   onTestFinished(() => client.close().then(() => broker.stop()));
-  await client.admin.createTopic({ name: 'orders' });
-  for (const value of ['a', 'b']) await client.topic('orders', utf8).append({ value });
-  expect(warnings).toEqual(Array(count).fill(expect.stringContaining('topic "orders" are over ten minutes ahead')));
+  for (const name of ['orders', 'mails']) {
+    await client.admin.createTopic({ name });
+    await client.topic(name, utf8).append({ value: 'a' });
+  }
+  expect(warnings).toEqual(Array(count).fill(expect.stringContaining('are over ten minutes ahead')));
 });

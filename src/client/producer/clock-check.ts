@@ -4,17 +4,14 @@ import type { Platform } from '../connection/platform.ts';
 
 /** Far more than synchronized clocks differ, and less than a wrong time zone. */
 const AHEAD_MS_MAX = 600_000;
+const AHEAD =
+  "logdrive: The cluster's append times are over ten minutes ahead of this machine's clock. If this clock is right, " +
+  "retention can remove records early: correct the nodes' clocks.";
 
 /** An acknowledgment that is late or repeated has an earlier append time, so it causes no warning. */
 export function warnIfClusterIsAhead(
   host: WarningHost & { readonly platform: Pick<Platform, 'clock'> },
-  topic: string,
   appendTimeMs: number,
 ): void {
-  if (appendTimeMs - host.platform.clock.nowMs() <= AHEAD_MS_MAX) return;
-  const what = `The append times of topic "${topic}" are over ten minutes ahead of this clock.`;
-  warnOnce(
-    host,
-    `logdrive: ${what} If this clock is right, retention can remove records early: correct the nodes' clocks.`,
-  );
+  if (appendTimeMs - host.platform.clock.nowMs() > AHEAD_MS_MAX) warnOnce(host, AHEAD);
 }
