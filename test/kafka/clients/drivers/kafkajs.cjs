@@ -12,13 +12,15 @@ const login = settings['sasl.mechanism'] && {
     oauthBearerProvider: async () => ({ value: readFileSync(settings['token.file'], 'utf8') }),
   },
 };
-const retry = { retries: 1_000, maxRetryTime: 1_000 };
-const kafka = new Kafka({ brokers, logLevel: logLevel.WARN, connectionTimeout: 60_000, ...login });
+const isIdempotent = settings['enable.idempotence'] === 'true';
+// The retries of a producer do not cover its connections, so the whole client gets them.
+const retry = isIdempotent ? { retries: 1_000, maxRetryTime: 1_000 } : undefined;
+const kafka = new Kafka({ brokers, logLevel: logLevel.WARN, connectionTimeout: 60_000, retry, ...login });
 
 async function produce() {
   const transactionalId = settings['transactional.id'];
   const createPartitioner = Partitioners.DefaultPartitioner;
-  const idempotence = settings['enable.idempotence'] === 'true' && { idempotent: true, createPartitioner, retry };
+  const idempotence = isIdempotent && { idempotent: true, createPartitioner, retry };
   const producer = kafka.producer({ transactionalId, ...idempotence });
   await producer.connect();
   if (transactionalId) await producer.transaction();
