@@ -6,12 +6,16 @@
  * text from outside, because control characters are escaped before a line is written, whatever the format, so that a
  * topic name or an error text can neither forge a line nor drive a terminal.
  */
-import { type DestinationStream, type Logger as Pino, pino } from 'pino';
+import { type Logger as Pino, pino } from 'pino';
 import { prettyFactory } from 'pino-pretty';
 import { escapeControls } from '../base/control-characters.ts';
 import type { LogFields, Logger } from '../base/env.ts';
 import { stderrSink } from './log-sink.ts';
 import { NodeTimers } from './node-env.ts';
+
+interface DestinationStream {
+  write(line: string): void;
+}
 
 export interface LoggerOptions {
   readonly level: 'debug' | 'info' | 'warn' | 'error' | 'silent';

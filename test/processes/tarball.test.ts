@@ -1,11 +1,11 @@
 /**
- * A smoke test of the packed package: its node, and its client on Node.js, Bun and Deno. It links the declared
- * dependencies from the checkout, so no registry affects the result. package.long.test.ts really installs it.
+ * A smoke test of the packed package: its node, and its client on Node.js, Bun and Deno. It only unpacks the
+ * package, so no registry affects the result. package.long.test.ts really installs it.
  */
 import { execFile } from 'node:child_process';
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join, resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import kafkajs from 'kafkajs';
 import snappy from 'snappyjs';
@@ -30,12 +30,8 @@ beforeAll(async () => {
   const tarball = await run('.', 'npm', 'pack', '--silent', '--ignore-scripts', '--pack-destination', project);
   mkdirSync(installed, { recursive: true });
   await run(project, 'tar', '-xzf', tarball, '--strip-components=1', '-C', installed);
-  const { bin, dependencies, version } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8'));
-  for (const name of [...Object.keys(dependencies), 'kafkajs']) {
-    const link = join(project, 'node_modules', name);
-    mkdirSync(dirname(link), { recursive: true });
-    symlinkSync(resolve('node_modules', name), link);
-  }
+  const { bin, version } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8'));
+  symlinkSync(resolve('node_modules/kafkajs'), join(project, 'node_modules/kafkajs'));
   const files = { ...APP, 'package.json': JSON.stringify({ private: true, dependencies: { logdrive: version } }) };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(project, name), text);
   kafkaAddress = `127.0.0.1:${(await freePorts(1))[0]}`;
@@ -50,7 +46,7 @@ afterAll(async () => {
 });
 
 test('a package is a dependency exactly if the shipped code or declarations import it', async () => {
-  const { dependencies, peerDependencies } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8'));
+  const { dependencies = {}, peerDependencies } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8'));
   const { packages, missingFiles } = await importsOfPackage(installed);
   expect(missingFiles).toEqual([]);
   // The package imports itself under jsdom, and the bundled `ws` uses its two accelerators only if it finds them.
