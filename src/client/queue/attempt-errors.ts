@@ -55,16 +55,16 @@ export function callInsideStep(call: string, step: string): Reject {
 /** The other call may succeed in the next run, so a result that depends on its error must not be stored. */
 export function catchInsideStep(step: string): Reject {
   return new Reject(
-    `Step ${JSON.stringify(step)} has awaited another step or wait, and has returned without its result. Await that ` +
-      `call in the handler instead. ${CATCH_INSIDE}`,
+    `Step ${JSON.stringify(step)} has caught the error of another step or wait. Await that call in the handler ` +
+      `instead. ${CATCH_INSIDE}`,
   );
 }
 
 /** A warning, because the job has begun to wait before the call. */
-export function strandedCall(call: string, reason: string): string {
+export function strandedStep(name: string, reason: string): string {
   return (
-    `The handler has called ${call} after other work, while its job ${reason}, so that call does not begin. If the ` +
-    'wait depends on it, await it before the wait, and then call runJob() for the jobs that wait.'
+    `Step ${JSON.stringify(name)} does not run while its job ${reason}, because other work has delayed its call. If ` +
+    'the wait depends on this step, await the step first, and then call runJob() for the jobs that wait.'
   );
 }
 

@@ -1,6 +1,6 @@
 /**
- * A call is late if the handler makes it while a step runs or the job waits, and no outcome has prompted it: a timer or
- * other work outside of steps has ended first. That work may have won a race against the step.
+ * A call is late if the handler makes it while a step runs, and no outcome has prompted it: a timer or other work
+ * outside of steps has ended first. That work may have won a race against the step.
  *
  * A late call is stored before it begins. In later attempts, the outcomes that came after it wait until the handler has
  * made the call again, so the race keeps its winner. A deployment may have removed the call, so that wait has a limit.

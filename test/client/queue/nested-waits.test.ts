@@ -138,8 +138,7 @@ test('a single wait with a slow catch keeps waiting, without failing or spinning
   const { queue, id, results, failures, reaches } = await scene((job) => job.waitFor('bob').catch(swallow));
   await pause(30_000);
   expect(await reaches('postponed')).toMatchObject({ error: 'waits for "bob"', attempts: [] });
-  // The second run shows that the next step follows the error, and is no work beside the wait.
-  expect([swallow.mock.calls.length, results, failures]).toEqual([2, [], []]);
+  expect([swallow.mock.calls.length, results, failures]).toEqual([1, [], []]);
   await queue.answer(id, 'bob', 'bob');
   await reaches('completed');
 });

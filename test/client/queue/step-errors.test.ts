@@ -247,7 +247,7 @@ describe('a step that awaits another call', () => {
       await job.step('decide', () => use(card));
       throw new Error('The database is down.');
     });
-    await expect(queue.result(id)).rejects.toThrow('Step "decide" has awaited another step or wait');
+    await expect(queue.result(id)).rejects.toThrow('Step "decide" has caught the error of another');
     expect(effects).toEqual(['card']);
     expect((await queue.getJob(id))?.steps?.map((entry) => entry.kind)).toEqual(['attempt']);
   });
@@ -267,66 +267,53 @@ describe('a step that awaits another call', () => {
       const approval = job.waitFor('approval');
       return job.step('decide', () => approval.catch(() => false));
     });
-    await expect(queue.result(id)).rejects.toThrow('has returned without its result');
+    await expect(queue.result(id)).rejects.toThrow('has caught the error of another step or wait');
   });
 
-  test('gets a result that the handler has already received', async () => {
+  test('may race two steps that succeed', async () => {
     const { queue, id, work, step } = await scene();
-    await queue.answer(id, 'approval', 'yes');
-    work(async (job) => {
-      const calls = [step(job, 'card'), job.waitFor('approval')];
-      await Promise.all(calls);
-      return await job.step('mail', () => Promise.all(calls));
+    work((job) => {
+      const calls = [step(job, 'fast', { ms: 100 }), step(job, 'slow', { ms: 1_000 })];
+      return job.step('first', () => Promise.race(calls));
     });
-    expect(await queue.result(id)).toEqual(['card', 'yes']);
+    expect(await queue.result(id)).toBe('fast');
   });
 });
 
-describe('a call that other work delays until its job waits', () => {
-  test.each<[string, (approval: Promise<unknown>, ask: Promise<unknown>) => Promise<unknown>]>([
-    ['beside the wait', (approval, ask) => Promise.all([approval, ask])],
-    ['before the wait is awaited', (approval, ask) => ask.then(() => approval)],
-  ])('runs once, without an answer: %s', async (_, combine) => {
-    const { queue, id, work, step, effects, failures, reaches } = await scene();
-    work((job) =>
-      combine(
-        job.waitFor('approval'),
-        pause(1_000).then(() => step(job, 'ask')),
-      ),
-    );
-    await pause(30_000);
-    expect([effects, (await queue.getJob(id))?.state]).toEqual([['ask'], 'postponed']);
-    await queue.answer(id, 'approval', true);
-    await reaches('completed');
-    expect([effects, failures]).toEqual([['ask'], []]);
-  });
+test.each<[string, (approval: Promise<unknown>, ask: Promise<unknown>) => Promise<unknown>]>([
+  ['beside it', (approval, ask) => Promise.all([approval, ask])],
+  ['before it is awaited', (approval, ask) => ask.then(() => approval)],
+])('a step that other work delays until its job waits is reported: %s', async (_, combine) => {
+  const { work, step, effects, reaches } = await scene();
+  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => write.mockRestore());
+  work((job) =>
+    combine(
+      job.waitFor('approval'),
+      pause(1_000).then(() => step(job, 'ask')),
+    ),
+  );
+  await reaches('postponed');
+  await eventually(() => write.mock.calls.join().includes('Step "ask" does not run'), { what: 'the warning' });
+  expect(effects).toEqual([]);
+});
 
-  test('runs in each branch, and after each pause of a branch', async () => {
-    const { work, step, effects, failures } = await scene();
-    const ask = async (job: Job<number, unknown>, ms: number): Promise<void> => {
-      for (const name of ['mail', 'call']) await pause(ms).then(() => step(job, `${name} ${ms}`));
-    };
-    work((job) => Promise.all([job.sleep('grace', 86_400_000), ask(job, 300), ask(job, 4_000)]));
-    await pause(120_000);
-    expect([effects.toSorted(), failures]).toEqual([['call 300', 'call 4000', 'mail 300', 'mail 4000'], []]);
-  });
-
-  test('begins its deadline, if it is a sleep', async () => {
-    const { queue, id, work } = await scene();
-    work((job) => Promise.race([job.waitFor('approval'), pause(500).then(() => job.sleep('limit', 5_000))]));
-    await pause(30_000);
-    expect((await queue.getJob(id))?.state).toBe('completed');
-  });
-
-  test('is reported if the work takes far longer in the next attempt', async () => {
-    const { work, step, effects } = await scene();
-    const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-    onTestFinished(() => write.mockRestore());
-    const delays = [100, 5_000];
-    work((job) => Promise.all([job.waitFor('approval'), pause(delays.shift()).then(() => step(job, 'ask'))]));
-    await eventually(() => write.mock.calls.join().includes('step "ask" after other work'), { what: 'the warning' });
-    expect(effects).toEqual([]);
-  });
+test('a loop over jobs() waits for several answers, although a branch is refused after the first miss', async () => {
+  const { queue, id, step, effects, reaches } = await scene();
+  const ask = (job: Job<number, unknown>, name: string, ms: number): Promise<unknown> =>
+    step(job, name, { ms }).then(() => job.waitFor(name));
+  const loop = (async () => {
+    for await (const job of queue.jobs()) {
+      const answers = await Promise.all([ask(job, 'ann', 10), ask(job, 'bob', 500)]).catch(() => undefined);
+      if (answers !== undefined) return await job.ack();
+    }
+  })();
+  await pause(10_000);
+  expect(await queue.getJob(id)).toMatchObject({ state: 'postponed', attempts: [] });
+  for (const name of ['ann', 'bob']) await queue.answer(id, name, true);
+  await loop;
+  await reaches('completed');
+  expect(effects).toEqual(['ann', 'bob']);
 });
 
 describe('an error that ends the attempt is retried, and reported as it was thrown', () => {
