@@ -270,6 +270,16 @@ describe('a step that awaits another call', () => {
     await expect(queue.result(id)).rejects.toThrow('has caught the error of another step or wait');
   });
 
+  test('stores nothing if the result of that call could not be stored', async () => {
+    const { queue, id, work, reaches } = await scene();
+    work((job) => {
+      const card = job.step('card', () => 'x'.repeat(2_000_000));
+      return job.step('decide', () => card.catch(() => false));
+    });
+    await reaches('dead');
+    expect((await queue.getJob(id))?.steps?.map((entry) => entry.kind)).toEqual(['attempt']);
+  });
+
   test('may race two steps that succeed', async () => {
     const { queue, id, work, step } = await scene();
     work((job) => {
