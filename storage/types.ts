@@ -39,7 +39,7 @@ export interface ChainSum {
 /** Fields of an entry header. See format.ts for the byte layout. */
 export interface EntryHeader {
   readonly kind: EntryKind;
-  /** 0 or GAP_FLAG. An entry with an unknown flag is refused. */
+  /** Reserved; 0. An entry with an unknown flag is refused. */
   readonly flags: number;
   readonly groupId: GroupId;
   readonly index: LogIndex;

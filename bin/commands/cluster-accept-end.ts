@@ -1,13 +1,8 @@
 /** `logdrive cluster accept-end`: shows what the logs of one running node have lost, and continues without it. */
-
 import { createInterface } from 'node:readline/promises';
 import { UsageError } from '../../src/base/usage-error.ts';
 import type { Client, LogEndInfo } from '../../src/client/index.ts';
-import { LOST_OFFSETS_LEVEL } from '../../src/protocol/feature-level.ts';
-import { cannotSkip } from '../../src/protocol/lost-offsets.ts';
-import { OFFSETS_CONTINUE, OFFSETS_SKIP } from '../../src/tools/copy/new-offsets.ts';
 import { CLIENT_FLAGS, type Command, type Invocation } from '../cli/command.ts';
-import { KEEP_OFFSETS_FLAGS } from '../cli/keep-offsets.ts';
 import { withClient } from '../cli/open-client.ts';
 import { renderDocument } from '../cli/render.ts';
 import { parseCount } from '../cli/values.ts';
@@ -16,8 +11,8 @@ export const CATALOG_LOG = 0;
 export const CATALOG_WARNING =
   'Recent changes of topics, users and permissions may be lost, including revocations: revoke those tokens again.';
 export const JOBS_WARNING: string =
-  'With several voters, new records reuse the offsets of lost ones. New jobs reuse their ids, and inherit their ' +
-  'steps, answers, history and idempotency keys. In that case, delete the streams of lost jobs in TOPIC.steps before ' +
+  'With several voters, new jobs reuse the ids of lost ones, and inherit their steps, ' +
+  'answers, history and idempotency keys. In that case, delete the streams of lost jobs in TOPIC.steps before ' +
   'workers continue: see "Accept a loss" in docs/troubleshooting.md.';
 
 export const clusterAcceptEnd: Command = {
@@ -25,7 +20,6 @@ export const clusterAcceptEnd: Command = {
     ...CLIENT_FLAGS,
     log: { kind: 'text', description: 'Only the log with this number.', placeholder: 'N' },
     'dry-run': { kind: 'switch', description: 'Only show what is known and what could be lost.' },
-    ...KEEP_OFFSETS_FLAGS,
     yes: { kind: 'switch', short: 'y', description: 'Accept without confirmation.' },
   },
   examples: [
@@ -50,19 +44,10 @@ async function acceptEnds(invocation: Invocation, { admin }: Client, only: numbe
   const hasCatalog = logs.some(({ log }) => log === CATALOG_LOG);
   if (hasCatalog) terminal.warn(CATALOG_WARNING);
   if (logs.some(({ log }) => log !== CATALOG_LOG)) terminal.warn(JOBS_WARNING);
-  const keepOffsets = invocation.isOn('keep-offsets');
-  // Unlike planOffsets(), this must not wait for the catalog, which may lack a leader.
-  const startsTimeline = logs.some(({ state, topic }) => state === 'stopped' && topic !== undefined);
-  const canSkip = startsTimeline && ((await admin.cluster()).featureLevel ?? 0) >= LOST_OFFSETS_LEVEL;
-  if (startsTimeline) {
-    if (!keepOffsets && !canSkip) throw cannotSkip('--keep-offsets');
-    terminal.info(`in a stopped partition, ${keepOffsets ? OFFSETS_CONTINUE : OFFSETS_SKIP}`);
-  }
   if (logs.length === 0 || invocation.isOn('dry-run')) return;
   if (!invocation.isOn('yes')) await confirm(invocation, node);
   for (const { log, lostEntries } of logs) {
-    // A node of 0.11.0 refuses the field.
-    await admin.acceptLogEnd({ node, log, lostEntries, ...(canSkip && { keepOffsets }) });
+    await admin.acceptLogEnd({ node, log, lostEntries });
     terminal.info(`accepted the end of log ${log} on ${node}`);
   }
   if (hasCatalog) terminal.info('other logs may only open now: run this command again to check them');
@@ -74,7 +59,9 @@ function describe(node: string, end: LogEndInfo): string {
   const lost =
     lostEntries > 0 ? `at least ${lostEntries} flushed entries` : 'unknown; the write may only be unfinished';
   const risk =
-    log === CATALOG_LOG ? 'every later change of the cluster' : `acknowledged records from offset ${nextOffset} on`;
+    log === CATALOG_LOG
+      ? 'every later change of the cluster'
+      : `acknowledged records from offset ${nextOffset} on; new records reuse their offsets`;
   return [
     `log ${log} on ${node}, ${name}: ${state}`,
     `  kept:    up to entry ${lastIndex} of term ${lastTerm}`,

@@ -154,8 +154,7 @@ groups:
         expr: >-
           (max by (job, group, topic) (logdrive_group_lag_records) > 0)
           > on (job, topic) group_left ()
-          (sum by (job, topic) (logdrive_topic_lifetime_records)
-          - sum by (job, topic) (logdrive_topic_lifetime_records offset 10m))
+          (sum by (job, topic) (logdrive_topic_tail) - sum by (job, topic) (logdrive_topic_tail offset 10m))
         for: 10m
         labels: { severity: warning }
         annotations:

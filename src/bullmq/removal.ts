@@ -1,7 +1,6 @@
 /** Removes jobs, and frees their ids. Only obliterate() removes the next run of a scheduler. */
 
 import { mapBounded, REQUESTS_AT_ONCE } from '../base/map-bounded.ts';
-import { lostRangesOf, offsetBefore, offsetsBetween } from '../client/records/record-counts.ts';
 import { CLAIMS, endClaim } from './claims.ts';
 import { ownedByScheduler } from './errors.ts';
 import { HOLD } from './hold.ts';
@@ -96,13 +95,9 @@ export async function obliterate(store: Store, force: boolean): Promise<void> {
 /** Keeps at least `kept` events, since a record has one or more. @returns the number of removed records. */
 export async function trimEvents({ client, topic, events }: Store, kept: number): Promise<number> {
   await events.flush();
-  const name = `${topic}.events`;
-  const { offset, earliest } = await client.topic(name).tail();
-  // The description is read last, so that it has every range below that tail.
-  const lost = lostRangesOf(await client.admin.run('describeTopic', { topic: name, linearizable: true }), 0);
-  const before = offsetBefore(lost, offset, kept);
-  const removed = offsetsBetween(lost, earliest, before);
-  if (removed > 0) await client.admin.trim(name, before);
+  const { offset, earliest } = await client.topic(`${topic}.events`).tail();
+  const removed = Math.max(0, offset - kept - earliest);
+  if (removed > 0) await client.admin.trim(`${topic}.events`, offset - kept);
   return removed;
 }
 

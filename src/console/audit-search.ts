@@ -5,7 +5,6 @@
  * range, so the cost of a poll does not grow with the log.
  */
 import { type Client, json, LogError, type TopicInfo } from '../client/browser.ts';
-import { offsetBefore, offsetsBetween } from '../client/records/record-counts.ts';
 
 const TOPIC = '.audit';
 /** The offsets that one step reads in each direction. */
@@ -76,7 +75,7 @@ export class AuditSearch {
   async step(signal: AbortSignal): Promise<AuditResult | undefined> {
     const partition = await this.#describe(signal);
     if (partition === undefined) return undefined;
-    const { earliest, tail, lostOffsets: lost = [] } = partition;
+    const { earliest, tail } = partition;
     const { fromMs, untilMs } = this.#filter;
     const begin = Number.isFinite(fromMs) ? await this.#offsetAt(fromMs - DELAY_MS_MAX, signal) : earliest;
     const end = Number.isFinite(untilMs) ? await this.#offsetAt(untilMs + DELAY_MS_MAX, signal) : tail;
@@ -85,15 +84,14 @@ export class AuditSearch {
     const isUsable = last !== undefined && end - last.to <= WINDOW && last.events.length <= this.#wanted + 2 * WINDOW;
     const { from, to, events } = isUsable ? last : { from: end, to: end, events: [] };
     const newer = await this.#read(to, end, signal);
-    const first =
-      events.length < this.#wanted ? Math.min(from, Math.max(begin, offsetBefore(lost, from, WINDOW))) : from;
+    const first = events.length < this.#wanted ? Math.min(from, Math.max(begin, from - WINDOW)) : from;
     const older = await this.#read(first, from, signal);
     signal.throwIfAborted();
     const all = [...older, ...events, ...newer].sort(
       (a, b) => Date.parse(b.time) - Date.parse(a.time) || b.offset - a.offset,
     );
     this.#searched = { from: first, to: Math.max(to, end), events: all };
-    const unsearched = first > begin ? offsetsBetween(lost, begin, first) : 0;
+    const unsearched = Math.max(0, first - begin);
     return { events: all, unsearched, isSearching: unsearched > 0 && all.length < this.#wanted };
   }
 

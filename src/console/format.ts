@@ -2,7 +2,6 @@
 
 import { formatDuration, formatSize } from '../base/format.ts';
 import type { TopicInfo } from '../client/browser.ts';
-import { recordsIn as recordsInPartition } from '../client/records/record-counts.ts';
 
 const UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
 
@@ -48,9 +47,9 @@ export function hasAllOffsets({ partitions }: TopicInfo): boolean {
   return partitions.every(({ state }) => state === 'ok');
 }
 
-/** The number of retained offsets of a topic that are not lost. A compacted topic has fewer records. */
+/** The number of retained offsets of a topic. A compacted topic has fewer records. */
 export function recordsIn({ partitions }: TopicInfo): number {
-  return partitions.reduce((sum, partition) => sum + recordsInPartition(partition), 0);
+  return partitions.reduce((sum, { earliest, tail }) => sum + tail - earliest, 0);
 }
 
 /** Rounds a measured size. A setting takes formatSize(), which is exact. */

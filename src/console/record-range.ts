@@ -8,7 +8,6 @@
 import { Slots } from '../base/slots.ts';
 import { LogError, type StartAt, type Topic, type TopicInfo } from '../client/browser.ts';
 import { recordsOfPage } from '../client/records/page-records.ts';
-import { type LostRange, offsetsBetween } from '../client/records/record-counts.ts';
 import {
   appendTimeOf,
   copyOf,
@@ -34,7 +33,6 @@ type Partition = TopicInfo['partitions'][number];
 /** The offsets of one partition, from `from` up to but not including `to`. */
 export interface Span {
   readonly partition: number;
-  readonly lost: readonly LostRange[];
   readonly from: number;
   readonly to: number;
 }
@@ -57,10 +55,10 @@ export async function rangeOf(
 ): Promise<Range> {
   const failures = new Map<number, string>();
   const spans = await mapInTurns(partitions, async (info): Promise<readonly Span[]> => {
-    const { partition, state, lostOffsets: lost = [] } = info;
+    const { partition, state } = info;
     const [from, to] =
       state === 'unknown' ? [] : await Promise.all(bounds.map((one) => locate(topic, info, one, signal)));
-    if (from !== undefined && to !== undefined) return [{ partition, lost, from, to }];
+    if (from !== undefined && to !== undefined) return [{ partition, from, to }];
     failures.set(partition, NO_LEADER);
     return [];
   });
@@ -86,7 +84,7 @@ async function locate(
 
 /** The number of offsets in some spans. Compaction and the markers of streams leave fewer records. */
 export function offsetsIn(spans: readonly Span[]): number {
-  return spans.reduce((sum, { lost, from, to }) => sum + offsetsBetween(lost, from, to), 0);
+  return spans.reduce((sum, { from, to }) => sum + Math.max(0, to - from), 0);
 }
 
 interface Source {

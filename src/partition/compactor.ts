@@ -19,7 +19,6 @@
  *     If a milestone is lost or dropped, a later one takes its place, so the tombstone only stays longer;
  *   - after a batch whose records cannot be read because it is malformed: it may hold the key.
  */
-
 import assert from 'node:assert';
 import {
   crc32c,
@@ -34,7 +33,6 @@ import {
 import type { Clock } from '../base/env.ts';
 import { deletesKey } from '../protocol/empty-values.ts';
 import { type CompactionOptions, hasPlainRecords, type KeyedRecord, LogError, visitKeys } from '../protocol/index.ts';
-import { offsetsBetween } from '../protocol/lost-offsets.ts';
 import { thinBatch } from '../protocol/thin-batch.ts';
 import { plainOf } from './compressed-entries.ts';
 import type { Reads } from './reads.ts';
@@ -96,13 +94,11 @@ interface Pass extends CleanPoint {
   firstTombstone: CleanPoint['firstTombstone'];
 }
 
-type CompactorReads = Pick<Reads, 'appliedIndex'> & Partial<Pick<Reads, 'lost'>>;
-
 export class Compactor {
   readonly removals: Removals;
   readonly #log: Log;
   readonly #state: PartitionState;
-  readonly #reads: CompactorReads;
+  readonly #reads: Pick<Reads, 'appliedIndex'>;
   readonly #cache: Pick<TailCache, 'dropUpTo'>;
   /** See Thinning. */
   readonly #segmentBytes: number;
@@ -116,7 +112,7 @@ export class Compactor {
   constructor(
     log: Log,
     state: PartitionState,
-    reads: CompactorReads,
+    reads: Pick<Reads, 'appliedIndex'>,
     cache: Pick<TailCache, 'dropUpTo'>,
     segmentBytes: number,
     file: Pick<CleanPointFile, 'loaded' | 'save'>,
@@ -160,7 +156,7 @@ export class Compactor {
   /** How many records wait for a pass, at most. */
   get waiting(): number {
     const end = this.#sealed().at(-1)?.nextOffset ?? 0;
-    return offsetsBetween(this.#reads.lost ?? [], Math.max(this.#clean.nextOffset, this.#log.firstOffset), end);
+    return Math.max(0, end - Math.max(this.#clean.nextOffset, this.#log.firstOffset));
   }
 
   /**
@@ -287,7 +283,7 @@ export class Compactor {
         // The gap in a copy may span more offsets than the map has room for keys.
         if (index > last || !map.hasSpaceFor(entry.payload.length === 0 ? 0 : recordCount)) return clean;
         bytes += entryBytes(entry);
-        this.removals.check(entry, this.#reads.lost);
+        this.removals.check(entry);
         const lastOffset = Math.max(clean.lastOffset, noteKeys(entry, map));
         clean = { index, nextOffset: baseOffset + recordCount, lastOffset };
       }

@@ -17,8 +17,6 @@ const COUNTERS = {
   readBytes: 'logdrive_topic_read_bytes_total',
 } as const satisfies Partial<Record<keyof TopicUsage, MetricName>>;
 const GAUGES = {
-  records: 'logdrive_topic_records',
-  lifetimeRecords: 'logdrive_topic_lifetime_records',
   tail: 'logdrive_topic_tail',
   earliest: 'logdrive_topic_log_start',
   storedBytes: 'logdrive_topic_stored_bytes',
@@ -52,7 +50,7 @@ export class TopicMetrics {
     const ids = new Set(uses.map(({ topicId }) => topicId));
     for (const known of [this.#shown, this.#hidden]) for (const id of known.keys()) if (!ids.has(id)) known.delete(id);
     const rows: Row[] = [];
-    const others = { records: 0, lifetimeRecords: 0, tail: 0, earliest: 0, storedBytes: 0, diskBytes: 0 };
+    const others = { tail: 0, earliest: 0, storedBytes: 0, diskBytes: 0 };
     for (const use of uses) {
       if (this.#isShown(use.topicId)) {
         rows.push(use);

@@ -7,7 +7,7 @@
  *         4  u32  payload bytes; at most 2^31 - 1, so that a frame's magic is never read as a length
  *         8  u8   entry version, 1
  *         9  u8   kind: 1 batch, 2 no-op, 3 membership, 4 control
- *        10  u8   flags: 1 marks a wide gap, which is a batch entry that never had records
+ *        10  u8   flags, 0
  *        11  u8   0: the producer fields are all zero. 1: its sequence counts records; 2: it counts batches
  *        12  u32  payload checksum: CRC-32C of the payload; of a batch: the batch's own CRC, which is big-endian at
  *                 payload bytes 17..20 and covers payload bytes 21..
@@ -15,11 +15,11 @@
  *        24  u64  term
  *        32  u64  base offset: of the first record, or of the next one when there is none
  *        40  u64  append time, ms
- *        48  u32  record count, low half
+ *        48  u32  record count
  *        52  u32  group id: an entry that was written into another log by mistake is refused
  *        56  16B  producer id
  *        72  u32  producer epoch
- *        76  u32  record count, high half: 0 except in a wide gap
+ *        76  u32  reserved, 0
  *        80  u64  producer sequence
  *        88  u32  chain, high half   } over the previous chain and bytes 4..87, and so over the payload checksum;
  *        92  u32  chain, low half    } not over itself and the header CRC
@@ -55,9 +55,6 @@ export const ENTRY_PROBE_BYTES: number = ENTRY_HEADER_BYTES + Math.max(BATCH_UNC
 /** The largest payload. It is far above every limit of the broker, and bounds what a reader allocates for one entry. */
 export const ENTRY_PAYLOAD_BYTES_MAX: number = 256 * 1024 * 1024;
 
-/** The flag of a wide gap. Nodes of 0.11.0 refuse such an entry. */
-export const GAP_FLAG = 1;
-
 const ENTRY_VERSION = 1;
 const KINDS: readonly (EntryKind | undefined)[] = [undefined, 'batch', 'no-op', 'membership', 'control'];
 const BATCH_CODE = 1;
@@ -69,7 +66,6 @@ const BATCH_CRC_AT = 17;
 /** The fields of a new entry that the caller sets. The codec adds checksums, chain and sizes. */
 export interface NewEntry {
   readonly kind: EntryKind;
-  readonly flags?: number | undefined;
   readonly groupId: GroupId;
   readonly index: LogIndex;
   readonly term: Term;
@@ -115,14 +111,13 @@ export function encodeEntry(
   previousChain: ChainSum,
   payloadBytes: number = entry.payload.length,
 ): LogEntry {
-  const { payload, producer, flags = 0 } = entry;
+  const { payload, producer } = entry;
   const kindCode = KINDS.indexOf(entry.kind);
   const isBatch = kindCode === BATCH_CODE;
   if (payloadBytes > ENTRY_PAYLOAD_BYTES_MAX) assert.fail(`payload of ${payloadBytes} bytes`);
   if (isBatch && payload.length < BATCH_UNCHECKED_BYTES)
     assert.fail(`a batch of ${payload.length} bytes has no header`);
   if (isBatch !== entry.recordCount > 0) assert.fail(`${entry.kind} of ${entry.recordCount} records`);
-  if (entry.recordCount >= 2 ** 32 && flags !== GAP_FLAG) assert.fail(`an unmarked gap of ${entry.recordCount}`);
   const payloadChecksum = isBatch ? batchChecksum(payload, 0) : crc32c(payload);
   const view = scratchView;
   // The fields that not every entry sets.
@@ -131,14 +126,12 @@ export function encodeEntry(
   view.setUint32(4, payloadBytes, true);
   view.setUint8(8, ENTRY_VERSION);
   view.setUint8(9, kindCode);
-  view.setUint8(10, flags);
   view.setUint32(12, payloadChecksum, true);
   putU64(view, 16, entry.index);
   putU64(view, 24, entry.term);
   putU64(view, 32, entry.baseOffset);
   putU64(view, 40, entry.appendTimeMs);
   view.setUint32(48, entry.recordCount, true);
-  view.setUint32(76, entry.recordCount / 2 ** 32, true);
   view.setUint32(52, entry.groupId, true);
   if (producer !== undefined) {
     view.setUint8(11, producer.countsBatches === true ? COUNTS_BATCHES : COUNTS_RECORDS);
@@ -153,7 +146,7 @@ export function encodeEntry(
   view.setUint32(0, crc32cOfRange(scratch, 4, isBatch ? BATCH_PROBE_BYTES : ENTRY_HEADER_BYTES), true);
   const header: EntryHeader = {
     kind: entry.kind,
-    flags,
+    flags: 0,
     groupId: entry.groupId,
     index: entry.index,
     term: entry.term,
@@ -215,9 +208,8 @@ function parseCompactedHeader(bytes: Uint8Array, view: DataView, at: number, end
 function headerFields(bytes: Uint8Array, view: DataView, at: number): EntryHeader | 'corrupt' | 'unsupported' {
   const payloadBytes = view.getUint32(at + 4, true);
   const kind = KINDS[bytes[at + 9]!];
-  const flags = bytes[at + 10]!;
   const counted = bytes[at + 11]!;
-  if (bytes[at + 8] !== ENTRY_VERSION || kind === undefined || flags > GAP_FLAG || counted > COUNTS_BATCHES) {
+  if (bytes[at + 8] !== ENTRY_VERSION || kind === undefined || bytes[at + 10] !== 0 || counted > COUNTS_BATCHES) {
     return 'unsupported';
   }
   const index = getU64(view, at + 16);
@@ -230,12 +222,12 @@ function headerFields(bytes: Uint8Array, view: DataView, at: number): EntryHeade
   if (appendTimeMs === undefined || sequence === undefined || payloadBytes > ENTRY_PAYLOAD_BYTES_MAX) return 'corrupt';
   return {
     kind,
-    flags,
+    flags: 0,
     groupId: view.getUint32(at + 52, true),
     index,
     term,
     baseOffset,
-    recordCount: recordCountAt(view, at),
+    recordCount: view.getUint32(at + 48, true),
     appendTimeMs,
     producer: counted === 0 ? undefined : producerAt(bytes, view, at, sequence, counted),
     payloadBytes,
@@ -264,12 +256,7 @@ export function fieldAt(
   if (field === 'index') return getU64(view, header + 16);
   if (field === 'appendTimeMs') return getU64(view, header + 40);
   const baseOffset = getU64(view, header + 32);
-  return baseOffset === undefined ? undefined : baseOffset + recordCountAt(view, header);
-}
-
-function recordCountAt(view: DataView, at: number): number {
-  const high = view.getUint32(at + 76, true);
-  return high === 0 ? view.getUint32(at + 48, true) : view.getUint32(at + 48, true) + high * 2 ** 32;
+  return baseOffset === undefined ? undefined : baseOffset + view.getUint32(header + 48, true);
 }
 
 /** The stored size of an entry, read from unchecked fields as in fieldAt(). */

@@ -237,7 +237,7 @@ test('a stale leader accepts an append that a current node forwards', async () =
   await run('createTopic', { name: 'orders', mirror, timelines });
   await run('transferLeader', { topic: 'orders', partition: 0, to: entry });
   cluster.disconnect(lagging, catalogLeader);
-  await run('promoteTopic', { topic: 'orders', keepOffsets: true });
+  await run('promoteTopic', { topic: 'orders' });
   await run('transferLeader', { topic: 'orders', partition: 0, to: lagging });
   const appended = append(cluster, 'orders', ['a'], { on: entry });
   await cluster.time.advance(20);

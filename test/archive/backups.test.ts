@@ -18,7 +18,6 @@ import type { BackupSummary } from '../../src/tools/backup/summary.ts';
 import { parseName } from '../../storage/archive/index.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
 import { eventually, within } from '../support/eventually.ts';
-import { skipOffsets } from '../support/wide-gap.ts';
 import { AS_RESTORE, DAY_MS, listOf, Scene } from '../tools/backup/support/scene.ts';
 import { Site } from '../tools/backup/support/site.ts';
 import { intercepted } from '../tools/mirror/support.ts';
@@ -207,17 +206,6 @@ describe('a backup that skips the archived records', () => {
     expect(scene.lines).toContain('--resume continues the first attempt, which was made with --skip-archived');
     await scene.restore('backup', { ...from(archives), topics: ['t'], as: 'beside' });
     expect(await recordsIn(scene.target, 'beside')).toEqual(records);
-  });
-
-  test('restores and counts the archived records on both sides of the gap of an earlier restore', async () => {
-    const archives = new Archives();
-    await using scene = await Scene.start();
-    await create(scene.source, 3);
-    await skipOffsets(scene.source, 't');
-    await fill(scene.source, 3);
-    expect(firstIn(await scene.save('backup', SKIP)).archivedTo).toBeGreaterThan(2 ** 20);
-    expect(firstIn(await scene.restore('backup', from(archives))).records).toBe(48);
-    expect(await recordsIn(scene.target)).toEqual(await recordsIn(scene.source));
   });
 
   test('refuses records that were appended in a later term than the backup has seen', async () => {

@@ -56,7 +56,7 @@ test('a copy with a late start, gaps and bundles is archived, and continues afte
   await writer.settled();
   writer.close();
   await evictAll();
-  await admin.promoteTopic('t', { keepOffsets: true });
+  await admin.promoteTopic('t');
   await append('f');
   await evictAll();
   expect(await contents()).toEqual(['11a', '13b', '15c', '16d', `${BILLION + 1}e`, `${6 * BILLION}f`]);

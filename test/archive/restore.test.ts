@@ -7,14 +7,14 @@ import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { StoreError } from '../../src/base/store.ts';
 import { type Client, utf8 } from '../../src/client/index.ts';
 import { DESCRIBED_OBJECTS_LEVEL } from '../../src/protocol/feature-level.ts';
+import { historyOf, LOSS_NUMBER_MIN, NEVER } from '../../src/protocol/index.ts';
 import { History } from '../../src/server/history.ts';
 import { FolderStore } from '../../src/stores/folder-store.ts';
 import { findPartitions, indexOf } from '../../src/tools/archive/contents.ts';
 import { Site } from '../contract/records/site.ts';
-import { logdrive, logdriveOk } from '../support/command.ts';
+import { logdrive } from '../support/command.ts';
 import { listOf } from '../support/copies.ts';
 import { eventually } from '../support/eventually.ts';
-import { skipOffsets } from '../support/wide-gap.ts';
 import { CLUSTER_ID, putObject } from '../tools/archive/support/objects.ts';
 import { SEGMENT_BYTES } from './support/cluster.ts';
 import { Archives, fill, idOf, recordsIn, untilEvicted } from './support/copies.ts';
@@ -102,29 +102,34 @@ test("a cluster's history is archived again, on a new timeline, and its cursors 
   });
 });
 
-test('a topic with lost offsets is restored from its archive, also by a backup that skips it', async () => {
+test('a cursor from after an accepted loss does not continue in the lost records that a restore brings back', async () => {
   new Archives((clusterId) => new FolderStore(join(url, clusterId)));
-  const lost = await Site.start();
-  await lost.client.admin.createTopic({ name: 't', partitions: 2, archive: {} });
-  await fill(lost.client, 4);
-  await skipOffsets(lost.client, 't');
-  await fill(lost.client, 12);
-  const backup = join(url, 'backup');
-  await logdriveOk(['snapshot', 'save', backup, '--skip-archived', '-s', lost.broker.url!]);
-  await lost.client.admin.setArchive('t', { isPaused: true });
-  const { partitions } = await lost.client.admin.describeTopic('t');
-  const ends = partitions.map(({ archived }) => archived!.nextOffset);
-  expect(Math.min(...ends)).toBeGreaterThan(2 ** 20);
-  const all = await recordsIn(lost.client);
-  const location = join(url, await idOf(lost.client));
+  const { client } = await Site.start();
+  const { admin } = client;
+  const topic = await admin.createTopic({ name: 't', partitions: 2, archive: { localBytes: 1 } });
+  await fill(client, 4);
+  const readTo = (from: string | { offset: number }, reader = client) =>
+    reader.topic('t').read({ partition: 0, from, maxRecords: 1 });
+  const before = await readTo({ offset: 2 });
+  // Partition 0 accepts the loss of uploaded records, and only partition 1 uploads an object afterward.
+  const clusterId = await idOf(client);
+  const loss = { clusterId, number: LOSS_NUMBER_MIN, firstOffsets: [2, NEVER] };
+  const mirror = { source: 'elsewhere', clusterId: 'e'.repeat(32), topicId: topic.id, epoch: 1 };
+  await admin.setMirror('t', mirror, { timelines: [...historyOf(topic, clusterId), loss], again: true });
+  const after = await readTo({ offset: 2 });
+  await admin.promoteTopic('t', { forgetSource: true });
+  const { offset } = await client.topic('t').append({ partition: 1, value: Buffer.from('new') });
+  await admin.snapshot('t', 1);
+  const isUploaded = async () => (await admin.describeTopic('t')).partitions[1]!.archived!.nextOffset > offset!;
+  await eventually(isUploaded, { what: 'the upload' });
 
   const site = await Site.start();
-  const { code, stderr } = await restore(site, '', location);
-  expect(code, stderr).toBe(0);
-  expect(await recordsIn(site.client)).toEqual(all.map((some, at) => some.filter((r) => parseInt(r, 10) < ends[at]!)));
-  await site.client.admin.deleteTopic('t');
-  await logdriveOk(['snapshot', 'restore', backup, '--archive', url, '-s', site.broker.url!]);
-  expect(await recordsIn(site.client)).toEqual(all);
+  expect(await restore(site, '', join(url, clusterId))).toMatchObject({ code: 0 });
+  expect((await readTo(before.cursor!, site.client)).records[0]).toMatchObject({ offset: 3 });
+  await expect(readTo(after.cursor!, site.client)).rejects.toMatchObject({
+    code: 'STALE_TOKEN',
+    details: { resumeOffset: 2 },
+  });
 });
 
 test('it keeps partitions and offsets, says what it cannot know, and leaves the source unchanged', async () => {
@@ -136,8 +141,8 @@ test('it keeps partitions and offsets, says what it cannot know, and leaves the 
   const { code, out, stderr } = await restore(site);
   expect([code, out.split('\n')[0]]).toEqual([0, 'restored and verified 2 partitions of t']);
   expect([await valuesIn(site), await valuesIn(site, 2)]).toEqual(['4=4 5=5 6=6 7=7 8=8 9=9', '0=p0 1=p1']);
-  expect(stderr).toMatch(/at 0: 1\..*newest.*last upload.*3 partitions.*positions.*Trims/s);
-  expect((await site.client.topic('t', utf8).append({ partition: 0, value: 'new' })).offset).toBeGreaterThan(2 ** 20);
+  expect(stderr).toMatch(/at 0: 1\..*newest.*reuse the offsets.*last upload.*3 partitions.*positions.*Trims/s);
+  expect((await site.client.topic('t', utf8).append({ partition: 0, value: 'new' })).offset).toBe(10);
   expect(contentOf(store.location)).toEqual(before);
   expect((await restore(site, '--as wide --partitions 5')).stderr).toContain('These begin at 0: 1, 3, 4.');
   expect((await site.client.admin.describeTopic('wide')).partitions).toHaveLength(5);

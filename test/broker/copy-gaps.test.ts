@@ -53,7 +53,7 @@ test('consumers get the records at their offsets and nothing else, from every re
   const [partition] = (await client.admin.describeTopic('gaps')).partitions;
   expect(partition!.tail).toBe(6 * BILLION);
   expect(partition!.storedBytes).toBeLessThan(10_000);
-  await client.admin.promoteTopic('gaps', { keepOffsets: true });
+  await client.admin.promoteTopic('gaps');
   await broker.kill('leader', 'gaps');
   await client.topic('gaps', utf8).append({ value: 'd' });
   await broker.restart();

@@ -108,7 +108,6 @@ test.each([true, false])('its next cursor has the new timeline; the read began a
   const page = await cluster.wait(
     cluster.broker(stale).read({ ...where, bytesMax: 1, waitMs: 0, level: 'linearizable' }),
   );
-  expect(page.nextOffset).toBe(page.tail);
-  expect(page.tail).toBeGreaterThan(2 ** 32);
+  expect(page.nextOffset).toBe(2);
   expect(page.lineage).toBe((await read(cluster, on)).lineage);
 });

@@ -37,7 +37,7 @@ test('the token of a lost record is refused, and a position from before the loss
   await save('current', fresh.term);
   for (const token of [kept, fresh]) expect(await ask('current', token)).toEqual({ isHandled: true });
   expect(await ask('current', lost)).toBe('STALE_TOKEN');
-  // A recovery that keeps its offsets leaves such a position behind.
+  // A recovery reuses offsets, so it can leave such a position behind.
   await save('stale', lost.term);
   expect(await ask('stale', fresh)).toMatchObject({ isHandled: false });
 });

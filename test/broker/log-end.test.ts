@@ -253,8 +253,7 @@ test.each(['intact', 'damaged'])('growth waits for a seal on a full disk, and re
   await cluster.crash(first);
   await cluster.time.advance(2_000);
   await cluster.append(0, 0, other);
-  const resumed = end === 'damaged' ? 1 + 2 ** 32 : 1;
-  expect(cluster.acked.map(({ offset }) => offset)).toEqual([0, resumed, resumed + 1]);
+  expect(cluster.acked.map(({ offset }) => offset)).toEqual([0, 1, 2]);
   expect(await cluster.missing(other)).toEqual([]);
 });
 

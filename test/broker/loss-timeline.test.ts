@@ -2,7 +2,7 @@
 // @module-tag slow
 import { afterEach, expect, test, vi } from 'vitest';
 import { Topics } from '../../src/broker/topics/topics.ts';
-import { followsLoss, LOSS_TIMELINES_MAX, LogError, NEVER, seenIn, TIMELINES_MAX } from '../../src/protocol/index.ts';
+import { followsLoss, LogError, seenIn } from '../../src/protocol/index.ts';
 import { acceptEnd } from '../../storage/index.ts';
 import { withoutCatalogReports } from './support/catalog-reports.ts';
 import { failure, leaderOf, started, THREE, valuesOn } from './support/clients.ts';
@@ -12,9 +12,6 @@ import { append } from './support/records.ts';
 import { batchOf, type SimCluster } from './support/sim-cluster.ts';
 
 afterEach(crashAll);
-
-/** The simulated clock is before 2026, so a partition that keeps one record resumes here. */
-const RESUMED = 1 + 2 ** 32;
 
 async function changeEnd(cluster: SimCluster, change: (bytes: Buffer) => Buffer, id = 'n1'): Promise<void> {
   const path = (await segmentsOf(cluster, id, '/data/logs/0000000001')).at(-1)!;
@@ -90,56 +87,29 @@ test('the log stays closed until the catalog has a leader, also across a restart
   await start(cluster, ...THREE);
   await append(cluster, 'n1', 'new');
   expect(await forksOf(cluster)).toEqual([1]);
-  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', `${RESUMED}:new`]);
+  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', '1:new']);
 });
 
-test('the choice to keep the offsets survives a restart, and does not outlast its loss', async () => {
-  const cluster = await damaged(THREE);
-  await acceptEnd(cluster.node('n1').disk, '/data', 1, true);
-  await start(cluster, 'n1');
-  await cluster.stop('n1');
-  await start(cluster, ...THREE);
-  await append(cluster, 'n1', 'doomed');
-  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', '1:doomed']);
-  await cluster.stop('n1');
-  await lose(cluster, 'n1', 'doomed');
-  await start(cluster, 'n1');
-  await append(cluster, 'n1', 'new');
-  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', `${RESUMED}:new`]);
-});
-
-test.for([
-  [false, false],
-  [false, true],
-  [true, false],
-])('no record gets a lost offset after a second loss below the first (offsets kept: %s, %s)', async (keeps) => {
+test('a second loss below the first moves the earlier timeline back', async () => {
   const cluster = await withRecords();
   await append(cluster, 'n1', 'shipped');
   for (const [at, text] of ['shipped', 'paid'].entries()) {
     await cluster.stop('n1');
     await changeEnd(cluster, (bytes) => bytes.fill(0, bytes.indexOf(text)));
-    expect(await acceptEnd(cluster.node('n1').disk, '/data', 1, keeps[at])).toBe(true);
+    expect(await acceptEnd(cluster.node('n1').disk, '/data', 1)).toBe(true);
     await start(cluster, 'n1');
     await append(cluster, 'n1', `new${at}`);
   }
-  const { partitions } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 't' }));
-  const { lostOffsets, tail, records } = partitions[0]!;
-  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', `${tail - 1}:new1`]);
-  expect({ lostOffsets, records }).toEqual({ lostOffsets: [{ from: 1, to: tail - 1 }], records: 2 });
+  expect(await forksOf(cluster)).toEqual([1, 1]);
+  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', '1:new1']);
 });
 
-test('below level 17, a loss is accepted only if the offsets may be kept', async () => {
+test('below level 17, a loss is accepted too', async () => {
   const cluster = await damaged(['n1'], { featureLevelMax: 16 });
   await start(cluster, 'n1');
   const { logs } = await cluster.wait(cluster.broker('n1').run('listLogEnds', {}));
   const end = { node: 'n1', log: 1, lostEntries: logs[0]!.lostEntries };
-  const accept = (keepOffsets: boolean) =>
-    cluster.wait(cluster.broker('n1').run('acceptLogEnd', { ...end, keepOffsets }));
-  await expect(accept(false)).rejects.toMatchObject({
-    code: 'UNSUPPORTED',
-    message: expect.stringContaining('keepOffsets'),
-  });
-  await accept(true);
+  await cluster.wait(cluster.broker('n1').run('acceptLogEnd', end));
   await append(cluster, 'n1', 'new');
   expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', '1:new']);
 });
@@ -179,13 +149,13 @@ test('calls that wait for the log to open use the ids of the new timeline', asyn
   const enqueued = cluster.broker('n1').append({ ...request, batch: batchOf(['new']) });
   await start(cluster, 'n2');
   const { timelines } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 't' }));
-  expect((await cluster.wait(enqueued)).jobId).toBe(`${timelines!.at(-1)!.number}-0-${RESUMED}`);
+  expect((await cluster.wait(enqueued)).jobId).toBe(`${timelines!.at(-1)!.number}-0-1`);
   expect((await cluster.wait(result)).code).toBe('INVALID');
 });
 
 test('a worker before 0.4.0 gets the answers to its own ids, which lookups refuse', async () => {
   const cluster = await damaged(['n1']);
-  await acceptEnd(cluster.node('n1').disk, '/data', 1, true);
+  await acceptEnd(cluster.node('n1').disk, '/data', 1);
   await start(cluster, 'n1');
   const broker = cluster.broker('n1');
   const place = { topic: 't', queue: 'q' };
@@ -214,7 +184,7 @@ test('a node that has missed the timeline names it in the reads that it forwards
   await append(cluster, 'n1', 'new');
   const request = { topic: { name: 't' }, partition: 0, bytesMax: 1, waitMs: 0, level: 'linearizable' } as const;
   const readOn = (id: string) => cluster.wait(cluster.broker(id).read({ ...request, start: { kind: 'latest' } }));
-  expect(await readOn(lagging)).toMatchObject({ tail: RESUMED + 1, lineage: (await readOn('n1')).lineage });
+  expect(await readOn(lagging)).toMatchObject({ tail: 2, lineage: (await readOn('n1')).lineage });
   expect([await forksOf(cluster), await forksOf(cluster, lagging)]).toEqual([[1], []]);
 });
 
@@ -227,7 +197,7 @@ test('a cursor notices the fork after exactly the records before it are trimmed'
   const seen = seenIn(await cluster.wait(cluster.broker('n1').read(request)));
   await cluster.stop('n1');
   await changeEnd(cluster, (bytes) => bytes.fill(0, bytes.indexOf('paid')));
-  await acceptEnd(cluster.node('n1').disk, '/data', 1, true);
+  await acceptEnd(cluster.node('n1').disk, '/data', 1);
   await start(cluster, 'n1');
   await append(cluster, 'n1', 'new');
   await cluster.wait(cluster.broker('n1').run('takeSnapshot', { topic: 't', partition: 0 }));
@@ -238,102 +208,4 @@ test('a cursor notices the fork after exactly the records before it are trimmed'
   await start(cluster, 'n1');
   const reading = cluster.wait(cluster.broker('n1').read({ ...request, seen }));
   await expect(reading).rejects.toMatchObject({ code: 'STALE_TOKEN', details: { resumeOffset: 1 } });
-});
-
-test('a cursor before a trimmed gap notices an earlier fork, also on a node without a replica', async () => {
-  const cluster = await withRecords();
-  const from = { kind: 'offset', offset: 2 } as const;
-  const request = { topic: { name: 't' }, partition: 0, start: from, bytesMax: 1, waitMs: 0, level: 'any' } as const;
-  const seen = seenIn(await cluster.wait(cluster.broker('n1').read(request)));
-  await cluster.stop('n1');
-  await changeEnd(cluster, (bytes) => bytes.fill(0, bytes.indexOf('paid')));
-  await acceptEnd(cluster.node('n1').disk, '/data', 1, true);
-  await start(cluster, 'n1');
-  for (const value of ['new', 'doomed']) await append(cluster, 'n1', value);
-  await cluster.stop('n1');
-  await lose(cluster, 'n1', 'doomed');
-  await start(cluster, 'n1');
-  await cluster.wait(cluster.broker('n1').run('takeSnapshot', { topic: 't', partition: 0 }));
-  await append(cluster, 'n1', 'next');
-  await cluster.wait(cluster.broker('n1').run('trim', { topic: 't', before: RESUMED + 1 }));
-  await cluster.time.advance(3_000);
-  await cluster.stop('n1');
-  await start(cluster, 'n1');
-  for (const id of ['n1', 'n2']) {
-    const reading = cluster.wait(cluster.broker(id).read({ ...request, seen }));
-    await expect(reading, id).rejects.toMatchObject({ code: 'STALE_TOKEN', details: { resumeOffset: 1 } });
-  }
-});
-
-test('a cursor in a gap learns of an earlier fork that only the terms show', async () => {
-  const cluster = await started(['n1']);
-  await cluster.createTopic('t', { replicas: 1 });
-  await append(cluster, 'n1', 'early');
-  const request = { topic: { name: 't' }, partition: 0, bytesMax: 1, waitMs: 0, level: 'any' } as const;
-  const seen = seenIn(await cluster.wait(cluster.broker('n1').read({ ...request, start: { kind: 'earliest' } })));
-  await cluster.stop('n1');
-  await start(cluster, 'n1');
-  for (const value of ['second', 'paid']) await append(cluster, 'n1', value);
-  await cluster.stop('n1');
-  await lose(cluster, 'n1', 'paid');
-  await start(cluster, 'n1');
-  await append(cluster, 'n1', 'new');
-  // This reader had passed three records of the first term, before the volume was set back to the first of them.
-  const reading = cluster.wait(cluster.broker('n1').read({ ...request, start: { kind: 'offset', offset: 3 }, seen }));
-  await expect(reading).rejects.toMatchObject({ code: 'STALE_TOKEN', details: { resumeOffset: 1 } });
-});
-
-test('losses in several partitions do not push each other ahead of the clock', async () => {
-  const cluster = await started(['n1']);
-  await cluster.createTopic('t', { partitions: 2 });
-  const partitions = [0, 1];
-  for (const at of partitions) for (const value of ['early', 'paid']) await append(cluster, 'n1', value, 't', at);
-  await cluster.stop('n1');
-  for (const at of partitions) {
-    const path = (await segmentsOf(cluster, 'n1', `/data/logs/000000000${at + 1}`)).at(-1)!;
-    const bytes = Buffer.from(await fileBytes(cluster, 'n1', path));
-    await putFile(cluster, 'n1', path, bytes.fill(0, bytes.indexOf('paid')));
-    await acceptEnd(cluster.node('n1').disk, '/data', at + 1);
-    await start(cluster, 'n1');
-    expect(await append(cluster, 'n1', 'new', 't', at)).toMatchObject({ baseOffset: RESUMED });
-    await cluster.stop('n1');
-  }
-});
-
-/** Starts a node whose topic `t` has this many timelines, and has lost offset 1. The loss is accepted. */
-async function lostWith(count: number): Promise<SimCluster> {
-  const cluster = await started(['n1']);
-  const mirror = { source: 'lost', clusterId: 'lost', topicId: 900, epoch: 1 };
-  const timelines = Array.from({ length: count - 1 }, (_, at) => {
-    const resumed = at > 0 && count > TIMELINES_MAX && { resumesAt: 1 };
-    return { clusterId: 'lost', number: 900 + at, firstOffsets: [resumed ? NEVER : 0], ...resumed };
-  });
-  await cluster.createTopic('t', { replicas: 1 });
-  await cluster.wait(cluster.broker('n1').run('setMirror', { topic: 't', mirror, timelines }));
-  await cluster.wait(cluster.broker('n1').run('promoteTopic', { topic: 't', keepOffsets: true }));
-  for (const value of ['early', 'paid']) await append(cluster, 'n1', value);
-  await cluster.stop('n1');
-  await lose(cluster, 'n1', 'paid');
-  await start(cluster, 'n1');
-  return cluster;
-}
-
-test('a loss skips offsets in a history that is full of timelines without lost offsets', async () => {
-  const cluster = await lostWith(TIMELINES_MAX);
-  await append(cluster, 'n1', 'new');
-  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', `${RESUMED}:new`]);
-});
-
-test('a loss that no history can record stops the partition until its offsets may be reused', async () => {
-  const cluster = await lostWith(LOSS_TIMELINES_MAX);
-  await expect(append(cluster, 'n1', 'new')).rejects.toThrow('wal accept-end DIR --log 1 --keep-offsets');
-  await cluster.stop('n1');
-  expect(await acceptEnd(cluster.node('n1').disk, '/data', 1)).toBe(false);
-  await start(cluster, 'n1');
-  await expect(append(cluster, 'n1', 'new')).rejects.toThrow('too many timelines');
-  await cluster.stop('n1');
-  expect(await acceptEnd(cluster.node('n1').disk, '/data', 1, true)).toBe(true);
-  await start(cluster, 'n1');
-  await append(cluster, 'n1', 'new');
-  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', '1:new']);
 });

@@ -242,7 +242,7 @@ test('after an interrupted promotion nobody writes, and the next call completes 
   const promoted = await cluster.wait(cluster.broker(holder).run('promoteTopic', PROMOTE));
   expect(promoted.timelines!.map(({ firstOffsets }) => firstOffsets)).toEqual([[], [1]]);
   expect(promoted.isPromoting).toBeUndefined();
-  expect(await cluster.wait(append(cluster, holder))).toMatchObject({ baseOffset: 1 + 2 ** 32 });
+  expect(await cluster.wait(append(cluster, holder))).toMatchObject({ baseOffset: 1 });
 });
 
 test('concurrent and repeated calls start one timeline', async () => {

@@ -68,7 +68,7 @@ test('every report has the number of entries, also after a restart, until the lo
   expect(logs).toMatchObject([{ log: 1, topic: 't', partition: 0, state: 'stopped', lostEntries: 2, nextOffset: 1 }]);
   await accept(cluster);
   await append(cluster, 'n1', 'new');
-  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', `${1 + 2 ** 32}:new`]);
+  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', '1:new']);
   expect(cluster.node('n1').metrics.get('logdrive_partitions_stopped')).toBe(0);
   expect(await findings(cluster)).toEqual([]);
 });

@@ -5,7 +5,6 @@ import type { Call } from '../../src/server/kafka/call.ts';
 import { ORDINARY_PORT } from '../../src/server/kafka/ports.ts';
 import { METADATA_HANDLERS } from '../../src/server/kafka/topics/metadata.ts';
 import type { Message } from '../server/kafka/support/wire.ts';
-import { skipOffsets } from '../support/wide-gap.ts';
 import { crashAll } from './support/endings.ts';
 import type { Growing } from './support/growth.ts';
 import { LaggingCluster, OPTIONS, threeNodes } from './support/slow-link.ts';
@@ -58,15 +57,6 @@ test('the lag counts the records that a follower has not stored, and the age of 
   await cluster.time.advance(30_000);
   expect((await cluster.run('replicaLag', { topic: 't' })).followers).toEqual([]);
   expect(await lagProblems(cluster)).toEqual([]);
-});
-
-test('the lag leaves out the offsets that a restore has skipped', async () => {
-  const { cluster } = await threeNodes(1);
-  await cluster.append();
-  await skipOffsets({ admin: { run: (name, fields) => cluster.run(name, fields) } }, 't');
-  await cluster.stop('n3');
-  for (let i = 0; i < 2; i++) await cluster.append();
-  expect((await cluster.run('replicaLag', { topic: 't' })).followers).toMatchObject([{ node: 'n3', records: 2 }]);
 });
 
 test('a new leader reports the lag of an absent follower as a lower bound, and its real age once it answers', async () => {

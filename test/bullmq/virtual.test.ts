@@ -7,8 +7,6 @@ import { Events } from '../../src/bullmq/events.ts';
 import { createBackendFactory } from '../../src/bullmq/index.ts';
 import { topicOf } from '../../src/bullmq/names.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
-import { listOf } from '../support/copies.ts';
-import { skipOffsets } from '../support/wide-gap.ts';
 import { Application, HOUR_MS, namesOf, TOKEN, until } from './scenarios/application.ts';
 import { MANAGING } from './scenarios/managing.ts';
 import { RESCHEDULING } from './scenarios/rescheduling.ts';
@@ -32,24 +30,6 @@ const failNextEnqueue = (): unknown => vi.spyOn(Appender.prototype, 'append').mo
 const SCENARIOS = Object.entries({ ...RUNNING, ...MANAGING, ...RESCHEDULING });
 test.for(SCENARIOS.slice(0, 1))('%s', ([, scenario]) => scenario(app));
 test.for(SCENARIOS.slice(1))('%s', { tags: 'slow' }, ([, scenario]) => scenario(app));
-
-test('trimEvents() counts no lost offsets', async () => {
-  const client = broker.client();
-  const name = `${topicOf('bull', 'mails')}.events`;
-  const add = async (): Promise<void> => {
-    await app.queue.add('mail', {});
-    await app.queue.trimEvents(100);
-  };
-  await add();
-  await add();
-  await skipOffsets(client, name);
-  await add();
-  const count = async () => (await listOf(client.topic(name).subscribe({ from: 'earliest', to: 'tail' }))).length;
-  const all = await count();
-  expect(all).toBeGreaterThanOrEqual(3);
-  expect(await app.queue.trimEvents(all - 1)).toBe(1);
-  expect(await count()).toBe(all - 1);
-});
 
 test.for<[string, JobsOptions]>([
   ['lifo', { lifo: true }],

@@ -4,7 +4,6 @@ import { LogError, type TopicSpec } from '../../src/client/index.ts';
 import { hasRecords, type Page, placeAtTail, readPage } from '../../src/console/record-history.ts';
 import { offsetsIn, RangeReader, rangeOf, readPageAfter } from '../../src/console/record-range.ts';
 import { testBroker } from '../../src/testing/index.ts';
-import { skipOffsets } from '../support/wide-gap.ts';
 
 const MiB = 1024 * 1024;
 const { signal } = new AbortController();
@@ -29,7 +28,7 @@ async function setUp(spec: Omit<TopicSpec, 'name'>) {
     while (pages.at(-1)!.older.some(hasRecords)) pages.push(await readPage(topic, pages.at(-1)!.older, signal));
     return pages;
   };
-  return { client, admin: client.admin, topic, appended, append, tails, readAll };
+  return { admin: client.admin, topic, appended, append, tails, readAll };
 }
 
 function idsIn(...pages: Page[]): string[] {
@@ -47,10 +46,9 @@ test('pages list every record once, newest first, across busy, quiet and empty p
   expect(pages.some(({ isPartial }) => isPartial)).toBe(false);
 });
 
-test('a range is counted and read in the order of time, also across a gap, and pages turn forward again', async () => {
-  const { client, admin, topic, appended, append, readAll } = await setUp({ partitions: 3 });
+test('a range is counted and read in the order of time, and pages turn forward again', async () => {
+  const { admin, topic, appended, append, readAll } = await setUp({ partitions: 3 });
   for (let turn = 0; turn < 12; turn++) await append(turn % 2, 20, 20_000);
-  await skipOffsets(client, 't');
   for (let turn = 0; turn < 6; turn++) await append(turn % 3, 15);
   const { partitions } = await admin.describeTopic('t');
   const range = await rangeOf(topic, partitions, ['earliest', 'latest'], signal);
@@ -79,24 +77,6 @@ test('a range names a partition that it cannot read, and notices a trim', async 
   const reader = new RangeReader(topic, range);
   expect(await reader.next(100, signal)).toHaveLength(6);
   expect([reader.isOvertaken, [...reader.failures.keys()]]).toEqual([true, [1]]);
-});
-
-test('pages reach across the gaps of restores', async () => {
-  const { client, appended, append, readAll } = await setUp({ partitions: 3 });
-  await append(0, 130);
-  await append(2, 1, 200_000);
-  await append(2, 1, 200_000);
-  await skipOffsets(client, 't');
-  for (const partition of [0, 1, 2]) await append(partition, 1);
-  await skipOffsets(client, 't');
-  await append(0, 99);
-  const pages = await readAll();
-  expect(idsIn(...pages)).toEqual(appended);
-  expect(pages.map(({ records, failures }) => [records.length, failures.size])).toEqual([
-    [100, 0],
-    [100, 0],
-    [34, 0],
-  ]);
 });
 
 test('a window that has larger records than expected loses none of them', async () => {

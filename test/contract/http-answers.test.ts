@@ -166,7 +166,7 @@ function withoutChance(text: string): string {
       .replaceAll(/,"(featureLevel|storedBytes|diskBytes)":\d+/g, '')
       .replaceAll(/"(url|peerAddress|clusterId|diskUuid|version|token|catalogLeader|machine)":"[^"]*"/g, '"$1":"..."')
       .replaceAll(/("partition":\d+,"leader":)(?:"n\d"|null)(,"term")/g, '$1"..."$2')
-      .replaceAll(/("records":\d+,"state":)"(?:ok|unknown)"/g, '$1"..."')
+      .replaceAll(/("tail":\d+,"state":)"(?:ok|unknown)"/g, '$1"..."')
   );
 }
 

@@ -25,8 +25,8 @@ tests:
       - { series: 'logdrive_wal_repairs_total{job="a", instance="n1"}', values: '7x21 stale _ 0x42' }
       - { series: 'logdrive_scrub_damage_total{job="a", instance="n1"}', values: '7x21 stale _ 0x42' }
       - { series: 'logdrive_start_time_seconds{job="a", instance="n1"}', values: '0x21 stale _ 1380x42' }
-      - { series: 'logdrive_topic_lifetime_records{job="a", instance="n1", topic="t"}', values: '0+600x21 stale _ 0x5 16800+600x40' }
-      - { series: 'logdrive_topic_lifetime_records{job="a", instance="n2", topic="t"}', values: '0+600x20 25200+1200x7 16800+600x40' }
+      - { series: 'logdrive_topic_tail{job="a", instance="n1", topic="t"}', values: '0+600x21 stale _ 0x5 16800+600x40' }
+      - { series: 'logdrive_topic_tail{job="a", instance="n2", topic="t"}', values: '0+600x20 25200+1200x7 16800+600x40' }
       - { series: 'logdrive_group_lag_records{job="a", instance="n1", group="g", topic="t"}', values: '90x21 stale _x45' }
       - { series: 'logdrive_group_lag_records{job="a", instance="n2", group="g", topic="t"}', values: '_x21 3000 90x45' }
       - { series: 'logdrive_queue_oldest_seconds{job="a", instance="n1", topic="t", queue="q"}', values: '5x21 stale _x45' }
@@ -53,7 +53,7 @@ tests:
       - { series: 'logdrive_raft_leader_changes_total{job="a", instance="n1"}', values: '3x20 203x50' }
       - { series: 'logdrive_check_ok{job="a", instance="n1", check="leaders"}', values: '1x20 0 1x50' }
       - { series: 'logdrive_ready{job="a", instance="n1"}', values: '1x70' }
-      - { series: 'logdrive_topic_lifetime_records{job="a", instance="n1", topic="new"}', values: '_x20 0 100000+6000x50' }
+      - { series: 'logdrive_topic_tail{job="a", instance="n1", topic="new"}', values: '_x20 0 100000+6000x50' }
       - { series: 'logdrive_group_lag_records{job="a", instance="n1", group="g", topic="new"}', values: '_x20 0 100000-10000x9 50x41' }
     promql_expr_test: *silent
 
@@ -183,9 +183,9 @@ tests:
   - name: groups that are behind
     interval: 1m
     input_series:
-      - { series: 'logdrive_topic_lifetime_records{job="a", instance="n1", topic="t"}', values: '0+50x60' }
-      - { series: 'logdrive_topic_lifetime_records{job="a", instance="n2", topic="t"}', values: '0+50x60' }
-      - { series: 'logdrive_topic_lifetime_records{job="a", instance="n2", topic="idle"}', values: '8x60' }
+      - { series: 'logdrive_topic_tail{job="a", instance="n1", topic="t"}', values: '0+50x60' }
+      - { series: 'logdrive_topic_tail{job="a", instance="n2", topic="t"}', values: '0+50x60' }
+      - { series: 'logdrive_topic_tail{job="a", instance="n2", topic="idle"}', values: '8x60' }
       - { series: 'logdrive_group_lag_records{job="a", instance="n1", group="slow", topic="t"}', values: '0+100x60' }
       - { series: 'logdrive_group_lag_records{job="a", instance="n1", group="busy", topic="t"}', values: '50x60' }
       - { series: 'logdrive_group_lag_records{job="a", instance="n1", group="rare", topic="idle"}', values: '1x60' }

@@ -181,19 +181,3 @@ test('a snapshot keeps the stored form of the times that a copy has lost', () =>
   restoreMachine(restored, bytes);
   expect(restored.topic('t')!.timelines).toEqual(us.history);
 });
-
-test('a topic skips offsets only during the demotion in which its tails were read', () => {
-  const eu = new Cluster('eu');
-  eu.apply(CREATE);
-  const topicId = eu.topic.id;
-  const demotion = { reason: 'switch', clusterId: 'us' } as const;
-  const skip = { kind: 'skip-offsets', topicId, number: 2 ** 40, firstOffsets: [4], resumesAt: 2 ** 44 } as const;
-  eu.apply({ kind: 'set-demotion', topicId, epoch: 2 });
-  expect(eu.apply({ ...skip, epoch: 2 })).toBe('changed');
-  eu.apply({ kind: 'set-demotion', topicId, epoch: 3, demotion });
-  expect(eu.apply({ ...skip, epoch: 1 })).toBe('changed');
-  expect(eu.apply({ ...skip, epoch: 3 })).toBe('done');
-  expect(eu.topic).toMatchObject({ demotion, timelines: [{ number: topicId }, { resumesAt: 2 ** 44 }] });
-  eu.apply({ kind: 'set-mirror', name: 't', mirror: MARK });
-  expect(eu.apply({ ...skip, epoch: 3 })).toBe('changed');
-});

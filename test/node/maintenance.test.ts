@@ -62,7 +62,6 @@ function bench(internal?: { readonly housekeepingBytes: number }, retention: obj
         catalog: {
           partitionOf: () => topic.partitions[0],
           topicOfGroup: () => topic,
-          uncountedRangesOf: () => [],
           replicasOf: () => topic.partitions[0]!.replicas,
         },
       },

@@ -1,7 +1,5 @@
 import { describe, expect, test } from 'vitest';
 import { HOUSEKEEPING_BYTES_MAX, isSealDue, trimTarget } from '../../src/node/retention.ts';
-import { uncountedRangesOf } from '../../src/protocol/lost-offsets.ts';
-import { LATER_NUMBER_MIN, type Timeline } from '../../src/protocol/timelines.ts';
 import { segments } from '../broker/support/segments.ts';
 
 const MB = 1_000_000;
@@ -31,24 +29,6 @@ describe('the log start that retention requires', () => {
     const kept = (retention: object) => trimTarget(segments(5), { ...NONE, ...retention }, 1e12, () => 25);
     expect([kept({ maxAgeMs: 1 }), kept({ maxRecords: 1 }), kept({ maxBytes: 1 })]).toEqual([20, 20, 40]);
     expect([kept({ settled: true }), trimTarget(segments(5), { ...NONE, settled: true }, 0)]).toEqual([20, 0]);
-  });
-
-  test('counts only the records since the last promotion if the history may have forgotten lost offsets', () => {
-    // The partition skipped from offset 15 to `gap`, and was promoted again 10 records before its tail.
-    const gap = 2 ** 40;
-    const moved = (offset: number): number => (offset > 15 ? offset + gap - 15 : offset);
-    const list = segments(5).map((one) => ({
-      ...one,
-      firstOffset: moved(one.firstOffset),
-      nextOffset: moved(one.nextOffset),
-    }));
-    const first = { clusterId: 'eu', number: 7, firstOffsets: [] };
-    const skipped = { ...first, number: LATER_NUMBER_MIN, firstOffsets: [15], resumesAt: gap };
-    const last = { ...first, number: LATER_NUMBER_MIN + 1, firstOffsets: [moved(40)] };
-    const startWith = (maxRecords: number, ...timelines: Timeline[]): number =>
-      trimTarget(list, { ...NONE, maxRecords }, 0, undefined, uncountedRangesOf({ timelines }, 0));
-    expect([startWith(50, first, skipped, last), startWith(40, first, skipped, last)]).toEqual([0, 10]);
-    expect([startWith(50, last), startWith(11, last), startWith(10, last)]).toEqual([0, 0, moved(40)]);
   });
 
   test('of a log without a sealed segment is nothing', () => {
@@ -111,13 +91,6 @@ describe('the active segment is sealed', () => {
     expect(isSealDue(active!, { ...rules, nowMs: 2_800_000 })).toBe(false);
     expect(isSealDue(active!, { ...rules, logStart: 5 })).toBe(false);
     expect(isSealDue(active!, { ...rules, retention: { ...NONE, maxBytes: 1 } })).toBe(false);
-  });
-
-  test('not because a trim has passed the offsets that a restore has given up', () => {
-    const segment = { ...active!, nextOffset: 2 ** 40 + 10 };
-    const rules = { retention: NONE, nowMs: 2_800_001, lost: [{ from: 1, to: 2 ** 40 }] };
-    expect(isSealDue(segment, { ...rules, logStart: 2 ** 40 + 1 })).toBe(false);
-    expect(isSealDue(segment, { ...rules, logStart: 2 ** 40 + 6 })).toBe(true);
   });
 
   test('never for its age when nothing in it can be read: an idle topic would seal forever', () => {

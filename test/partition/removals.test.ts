@@ -27,24 +27,6 @@ test.for([
   expect(removals.latest.before).toBe(before);
 });
 
-test('the offsets that a restore has given up held no tombstone, but a gap beside them may have', () => {
-  const lost = [{ from: 1, to: 2 ** 40 }];
-  const gapAt = (baseOffset: number) =>
-    ({
-      header: { kind: 'batch', baseOffset, recordCount: 2 ** 40 - baseOffset, compacted: {} },
-      payload: new Uint8Array(0),
-    }) as LogEntry;
-  const beforeAfter = (act: (removals: Removals) => void): number => {
-    const removals = new Removals(clock);
-    act(removals);
-    return removals.latest.before;
-  };
-  expect(beforeAfter((removals) => removals.check(gapAt(1), lost))).toBe(0);
-  expect(beforeAfter((removals) => removals.check(gapAt(0), lost))).toBe(2 ** 40);
-  expect(beforeAfter((removals) => removals.checkRead(0, 2 ** 40, batchesAt(0), lost))).toBe(0);
-  expect(beforeAfter((removals) => removals.checkRead(0, 2 ** 40, [], lost))).toBe(2 ** 40);
-});
-
 test('a pass notes the gaps that it finds, with the time at which the last of them arrived', () => {
   let nowMs = 1_000;
   const removals = new Removals({ nowMs: () => nowMs });

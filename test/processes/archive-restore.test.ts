@@ -120,6 +120,5 @@ test('a topic of 12 partitions returns from the bucket, through a kill of the co
   expect(await recordsOf(client)).toEqual(records);
   expect(await listing()).toBe(source);
   const { partition, offset } = await client.topic('orders', utf8).append({ key: 'order-0', value: 'new' });
-  expect(offset).toBeGreaterThan(2 ** 32);
-  expect(records[partition]![0]).toContain('"order-0"');
+  expect([offset, records[partition]![0]]).toEqual([records[partition]!.length, expect.stringContaining('"order-0"')]);
 });

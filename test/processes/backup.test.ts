@@ -81,7 +81,7 @@ describe('snapshot save and restore', () => {
     ]);
     expect(await target.nodes[0]!.get('/v1/topics')).toEqual({ topics: [] });
 
-    await logdriveOk(['snapshot', 'restore', file, '--replicas', '3', '--keep-offsets', '-s', target.servers]);
+    await logdriveOk(['snapshot', 'restore', file, '--replicas', '3', '-s', target.servers]);
     for (const [topic, partitions] of [
       [TOPIC, 1],
       ['keyed', 3],

@@ -119,7 +119,7 @@ test('a job at the offset of a lost one inherits neither its id, steps, answers 
   await truncate(path, (await readFile(path)).indexOf('vanishes'));
   node.start();
   const accept = (flag: string) => logdrive(['cluster', 'accept-end', '--data-dir', node.dataDir, flag]);
-  await eventually(async () => (await accept('--dry-run')).stderr.includes('reuse their ids'), { what: 'the warning' });
+  await eventually(async () => (await accept('--dry-run')).stderr.includes('reuse the ids'), { what: 'the warning' });
   expect((await accept('--yes')).stderr).toContain('accepted the end of log 1');
   const { id, key, result } = await run('new');
   expect(id).not.toBe(lost.id);
@@ -173,9 +173,8 @@ test.runIf(hasReleased)('a loss in the data of 0.5.0 stops the partition after t
   const node = cluster.node('n1');
   await loseRecord(cluster, await Released.build('0.5.0'));
   node.start();
-  const accept = (...flags: string[]) => logdrive(['cluster', 'accept-end', '--data-dir', node.dataDir, ...flags]);
+  const accept = (flag: string) => logdrive(['cluster', 'accept-end', '--data-dir', node.dataDir, flag]);
   await eventually(async () => (await accept('--dry-run')).stdout.includes('orders: stopped'), { what: 'the stop' });
-  expect((await accept('--yes')).stderr).toContain('--keep-offsets');
-  expect((await accept('--yes', '--keep-offsets')).stderr).toContain('accepted the end of log 1');
+  expect((await accept('--yes')).stderr).toContain('accepted the end of log 1');
   expect(await append(cluster, ['n1'], 'b')).toEqual(['a', 'b']);
 });

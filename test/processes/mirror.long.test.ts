@@ -63,7 +63,7 @@ test('the copy of a killed cluster is complete up to the offset that its promoti
   const expected = [...acked].filter(([offset]) => offset < copied);
   expect(expected.length).toBeGreaterThan(1_000);
   expect(expected.filter(([offset, value]) => found.get(offset) !== value)).toEqual([]);
-  expect((await target.topic('orders', utf8).append({ value: 'next' })).offset).toBeGreaterThan(2 ** 32);
+  expect((await target.topic('orders', utf8).append({ value: 'next' })).offset).toBe(found.size);
   // Also without its source.
   mirror.process.kill('SIGTERM');
   const { code, stderr } = await mirror.finished();

@@ -162,25 +162,3 @@ def test_a_reader_that_was_away_learns_that_it_has_missed_a_deletion(tmp_path, c
         caplog.clear()
         assert list(client.read(topic, from_=saved, on_missed_deletions="warn"))
         assert [record.kind for record in caplog.records if hasattr(record, "kind")] == ["missed-deletions"]
-
-
-def test_the_offset_of_a_lost_record_is_refused_with_the_fork(client):
-    topic = create_topic(client, streams=True)
-    client.append_batch(topic, [NewRecord(value, key="chat") for value in "ab"])
-    path = f"/v1/topics/{topic}"
-    source = {"clusterId": "eu", "topicId": 1}
-    mirror = {"source": "eu", "epoch": 1} | source
-    timelines = [{"clusterId": "eu", "number": 1, "firstOffsets": []}]
-    client.request("POST", f"{path}/mirror", {"mirror": mirror, "again": True, "timelines": timelines})
-    client.request("POST", f"{path}/promote", {"forgetSource": True})
-    assert client.append(topic, "c", key="chat").offset > 2**20
-    for read in (
-        lambda: next(client.read(topic, offset=3)),
-        lambda: next(client.read(topic, offset=3, follow=True)),
-        lambda: next(client.stream(topic, "chat").read(after=2)),
-        lambda: client.reset_group(topic, 3, topic=topic, create=True),
-    ):
-        with fails_with("STALE_TOKEN") as raised:
-            read()
-        assert raised.value.details["resumeOffset"] == 2
-    assert values(client.read(topic, offset=1)) == ["b", "c"]

@@ -215,20 +215,6 @@ def test_a_reset_to_an_offset_needs_its_partition(client):
     assert len(client.reset_group(topic, 0, topic=topic, create=True)["partitions"]) == 2
 
 
-def test_a_reset_does_not_count_the_offsets_that_a_restore_has_skipped(client):
-    mirror = {"source": "elsewhere", "clusterId": "e" * 32, "topicId": 1, "epoch": 1}
-    timelines = [{"clusterId": "e" * 32, "number": 1, "firstOffsets": []}]
-    topic = create_topic(client, mirror=mirror, timelines=timelines, firstOffsets=[5])
-    client.request("POST", f"/v1/topics/{topic}/promote", {"keepOffsets": False})
-    client.reset_group(topic, "latest", topic=topic, create=True)
-    client.append_batch(topic, range(3))
-    (forward,) = client.reset_group(topic, "latest")["partitions"]
-    assert (forward["from"], forward["skipped"], forward["to"] > 2**32) == (5, 3, True)
-    assert client.reset_group(topic, "earliest")["partitions"][0]["repeated"] == 3
-    with consuming(client, topic, lambda _: None):
-        eventually(lambda: [row["next"] for row in partitions_of(client, topic)] == [forward["to"]])
-
-
 def test_a_failure_names_the_record_whose_value_is_not_json(client):
     topic = create_topic(client)
     client.append_batch(topic, [0, b"no JSON", 2])

@@ -37,6 +37,5 @@ test.runIf(hasReleased).each([
   expect((await prices.read()).records).toMatchObject(records);
   if (format >= 3)
     expect(await listOf(prices.stream('tea').read({ follow: false }))).toMatchObject([{ offset: 0 }, { offset: 2 }]);
-  const { timelines } = await scene.target.admin.describeTopic('prices');
-  expect(await prices.append({ key: 'tea', value: '3' })).toMatchObject({ offset: timelines!.at(-1)!.resumesAt! });
+  expect(await prices.append({ key: 'tea', value: '3' })).toMatchObject({ offset: 3 });
 });

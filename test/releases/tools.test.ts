@@ -10,7 +10,6 @@ import { Command, logdrive, logdriveOk } from '../support/command.ts';
 import { listOf } from '../support/copies.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased, PREVIOUS, Released } from '../support/released.ts';
-import { skipOffsets } from '../support/wide-gap.ts';
 import { DAY_MS } from '../tools/backup/support/scene.ts';
 import { copy, Region } from '../tools/mirror/support.ts';
 import { expectBasics, expectFilled, fill } from './support/backup-data.ts';
@@ -77,10 +76,7 @@ describe.runIf(hasReleased).each(['backup', 'repository/'])('a %s', (name) => {
       await fillAll(source);
       const path = join(newFolder(), name);
       await logdriveOk(['snapshot', 'save', path, '-s', source.url], { run: await commandLineOf(sides.saver) });
-      const keep = sides.restorer === 'today' && sides.target === PREVIOUS ? ['--keep-offsets'] : [];
-      await logdriveOk(['snapshot', 'restore', path, '-s', target.url, ...keep], {
-        run: await commandLineOf(sides.restorer),
-      });
+      await logdriveOk(['snapshot', 'restore', path, '-s', target.url], { run: await commandLineOf(sides.restorer) });
       await expectFilled(target.client);
       await expectJobAndGrowth(target);
     },
@@ -122,38 +118,25 @@ test.runIf(hasReleased).for([
   await expectJobAndGrowth(target);
 });
 
-test.runIf(hasReleased)('the previous release cannot save a topic with lost offsets, but can promote one', async () => {
+test.runIf(hasReleased)('the previous release promotes a copy that keeps append times', async () => {
   await using source = await startRegion('today');
   await using target = await startRegion('today');
   await source.admin.createTopic({ name: 'orders' });
-  await source.append('orders', 'a');
-  await skipOffsets(source.client, 'orders');
-  await source.append('orders', 'b');
-  const run = await commandLineOf(PREVIOUS);
-  const path = join(newFolder(), 'backup');
-  const { stderr } = await logdrive(['snapshot', 'save', path, '-s', source.url], { run });
-  expect([stderr, existsSync(path)]).toEqual([expect.stringContaining('Upgrade the command'), false]);
+  await source.append('orders', 'a', 'b');
   await copy(source, target, ['orders']);
-  await logdriveOk(['mirror', 'promote', '--to', target.url, '-t', 'orders'], { run });
+  await logdriveOk(['mirror', 'promote', '--to', target.url, '-t', 'orders'], { run: await commandLineOf(PREVIOUS) });
   expect(await target.values('orders')).toEqual(['a', 'b']);
   expect((await target.admin.describeTopic('orders')).timelines!.at(-1)).toMatchObject({ hasTimes: true });
 });
 
-test.runIf(hasReleased)('a restore or promotion in the previous release needs --keep-offsets', async () => {
+test.runIf(hasReleased)('a copy in the previous release is promoted', async () => {
   await using source = await startRegion('today');
   await using target = await startRegion(PREVIOUS);
   await source.admin.createTopic({ name: 'orders' });
-  const path = join(newFolder(), 'backup');
-  await logdriveOk(['snapshot', 'save', path, '-s', source.url]);
-  const restore = await logdrive(['snapshot', 'restore', path, '-s', target.url]);
-  expect(await listOf(target.admin.listTopics())).toEqual([]);
   await copy(source, target, ['orders']);
-  const promotion = await logdrive(['mirror', 'promote', '--to', target.url, '-t', 'orders']);
-  expect(await target.admin.describeTopic('orders')).not.toHaveProperty('isPromoting');
-  for (const { code, stderr } of [restore, promotion]) {
-    expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringContaining('--keep-offsets') });
-  }
-  await logdriveOk(['mirror', 'promote', '--to', target.url, '-t', 'orders', '--keep-offsets']);
+  await logdriveOk(['mirror', 'promote', '--to', target.url, '-t', 'orders']);
+  await target.append('orders', 'a');
+  expect(await target.values('orders')).toEqual(['a']);
 });
 
 test.runIf(hasReleased)('the client refuses a node of 0.10.0, and names the step', async () => {

@@ -15,8 +15,6 @@ function use(topicId: number, appendedRecords: number): TopicUsage {
     readBytes: 0,
     tail: appendedRecords,
     earliest: 0,
-    records: appendedRecords,
-    lifetimeRecords: appendedRecords,
     storedBytes: 0,
     diskBytes: 0,
   };

@@ -17,7 +17,6 @@ import type { Fault } from './faults/fault.ts';
 import { JOURNAL_FAULTS } from './faults/journal-faults.ts';
 import { LASTING_FAULTS } from './faults/lasting-faults.ts';
 import { SLOW_DISKS, SlowDisks } from './faults/slow-disks.ts';
-import { WIDE_GAPS } from './gaps/wide-gaps.ts';
 import { COORDINATED, type CoordinatedKind } from './groups/kinds.ts';
 import { ERASING } from './invariants/erased-bytes-vanish.ts';
 import { JOURNAL_KINDS, planJournal } from './journal-plan.ts';
@@ -63,7 +62,6 @@ export const KINDS: readonly string[] = [
   ...COORDINATED,
   'interrupted-founding',
   UPGRADE,
-  WIDE_GAPS,
   ...JOURNAL_KINDS,
   ...ARCHIVE_KINDS,
   ...WORKLOADS.map(({ name }) => name),
@@ -99,7 +97,6 @@ export class Plan {
   readonly workloads: readonly { readonly workload: Workload; readonly random: Prng }[];
   /** Whether the topic of the stream clients has `retention.trimDeleted`. */
   readonly trimsDeleted: boolean;
-  readonly hasGaps: boolean;
   readonly archive: ArchivePlan | undefined;
   readonly slowDisks: SlowDisks | undefined;
   /** The random stream for crashes while the cluster is founded; undefined: there are none. */
@@ -251,7 +248,6 @@ export class Plan {
     const mayHaveOrdinary = this.workloads.some(({ workload }) => workload.name === 'named-jobs');
     this.#hasOrdinaryRecords =
       mayHaveOrdinary && namedStream(seed, 'ordinary-records').chance(0.4) && !without.includes('ordinary-records');
-    this.hasGaps = !without.includes(WIDE_GAPS);
     this.unlucky = random.pick(nodeIds);
   }
 
@@ -272,7 +268,6 @@ export class Plan {
     const storage = [...compaction, ...erasing, ...packing, ...buckets, ...this.cluster.journal.kinds];
     if (this.cluster.broker.scrub !== undefined) storage.push('scrub');
     storage.push(...(this.archive?.kinds ?? []));
-    if (this.hasGaps) storage.push(WIDE_GAPS);
     if (this.trimsDeleted) storage.push('trim-deleted');
     if (this.cluster.bulkUnitBytes !== undefined) storage.push('bulk-load');
     return [...faults, ...this.operations, ...features, ...clients, ...storage, ...interruption];

@@ -153,8 +153,6 @@ export function testRegressions(seeds: readonly RegressionSeed[]): void {
 
 /** Faults and operations. */
 const EFFECTS = [
-  'gap after records',
-  'gap before all records',
   'kills',
   'power cuts',
   'crash-at-call',

@@ -35,8 +35,6 @@ import type { Fault } from './faults/fault.ts';
 import { Harm } from './faults/harm.ts';
 import { groupFiles } from './faults/log-files.ts';
 import { foundCluster } from './founding.ts';
-import { denseHistory } from './gaps/dense-history.ts';
-import { WIDE_GAPS, WideGaps } from './gaps/wide-gaps.ts';
 import { TOPIC as CONSUMED_TOPIC, GROUP, useGroup } from './groups/consumers.ts';
 import { GroupOracle } from './groups/group-oracle.ts';
 import { useLock } from './groups/locks.ts';
@@ -125,7 +123,7 @@ export function simulate(options: SimulationOptions): Report {
 
 class Simulation {
   readonly scheduler = new Scheduler();
-  readonly #groupOracle = new GroupOracle(GROUP, (partition) => this.view.gapsOf(CONSUMED_TOPIC, partition));
+  readonly #groupOracle = new GroupOracle(GROUP);
   readonly #logged = new LoggedRecords();
   readonly #keyOracle = new KeyOracle(
     QUEUE,
@@ -258,7 +256,6 @@ class Simulation {
     const slowRequestMs = plan.slowDisks?.requestMs;
     this.#world = {
       cluster: this.#cluster,
-      view: this.view,
       recorder,
       slowRequestMs,
       isHealed: false,
@@ -305,7 +302,6 @@ class Simulation {
     this.#cluster.bulkLoad?.begin(machines);
     this.#isChaos = true;
     for (const { fault, random } of this.#plan.faults) this.#schedule(fault, random);
-    if (this.#plan.hasGaps) this.#makeGaps();
     this.#runFor(this.#plan.chaosMs);
     this.#isChaos = false;
     this.#trace(() => 'the faults have ended');
@@ -369,19 +365,6 @@ class Simulation {
       if (run.prepare !== undefined) this.#startClient(name, run.prepare, random);
     }
     this.#until(() => this.#clientsAtWork === 0, 'the workloads are prepared', START_MS);
-  }
-
-  #makeGaps(): void {
-    const gaps = new WideGaps({
-      cluster: this.#cluster,
-      view: this.view,
-      stream: (name) => namedStream(this.#options.seed, `${WIDE_GAPS} ${name}`),
-      isChaos: () => this.#isChaos,
-      count: (effect) => this.#count(effect),
-      trace: (line) => this.#trace(line),
-    });
-    this.view.mayPropose = (replica) => gaps.mayPropose(replica);
-    gaps.run();
   }
 
   #concludeWorkloads(): void {
@@ -724,8 +707,7 @@ class Simulation {
   }
 
   #checkClients(): Omit<Counts, 'seen'> {
-    const history = denseHistory(this.#world.recorder.events, (topic) => this.view.gapsOf(topic, 0));
-    const { anomalies, counts } = checkHistory(history);
+    const { anomalies, counts } = checkHistory(this.#world.recorder.events);
     if (anomalies.length > 0) throw new Violation(`what clients saw breaks promises:\n${describeAnomalies(anomalies)}`);
     const { seen: _, ...others } = counts;
     return others;

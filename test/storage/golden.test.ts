@@ -11,7 +11,7 @@ import { isStorageError } from '../../storage/disk/errors.ts';
 import { decodeBlocks, encodeBlock, RecordBuffer } from '../../storage/journal/block.ts';
 import { compactEntry } from '../../storage/log/compacted-entry.ts';
 import { decodeFooter, decodeIndex, encodeFooter, type SegmentSummary } from '../../storage/log/footer.ts';
-import { decodeEntries, encodeEntry, GAP_FLAG, type NewEntry } from '../../storage/log/format.ts';
+import { decodeEntries, encodeEntry, type NewEntry } from '../../storage/log/format.ts';
 import { encodeFrameHeader, frameSeed, parseFrameHeader } from '../../storage/log/frame.ts';
 import { decodeHardStateSlot, encodeHardStateSlot } from '../../storage/log/hard-state.ts';
 import { decodeIdentity, encodeIdentity } from '../../storage/log/identity.ts';
@@ -111,8 +111,8 @@ const batch: Partial<NewEntry> = {
 };
 
 /** The batch without some of its records, or without all of them. */
-function compactedOf(left: Uint8Array, appended = batch): Uint8Array {
-  const [whole] = decodeEntries(entryOf(appended), before.chain);
+function compactedOf(left: Uint8Array): Uint8Array {
+  const [whole] = decodeEntries(entryOf(batch), before.chain);
   const { headerBytes, payload } = compactEntry(whole!, left);
   return new Uint8Array([...headerBytes, ...payload]);
 }
@@ -146,10 +146,6 @@ const formats: Record<string, { bytes: Uint8Array; read(bytes: Uint8Array): unkn
     read: (bytes) => decodeEntries(bytes, before.chain),
   },
   'entry-hollow': { bytes: compactedOf(new Uint8Array(0)), read: (bytes) => decodeEntries(bytes, before.chain) },
-  'entry-gap': {
-    bytes: compactedOf(new Uint8Array(0), { ...batch, flags: GAP_FLAG, recordCount: 2 ** 45 + 3 }),
-    read: (bytes) => decodeEntries(bytes, before.chain),
-  },
   frame: {
     bytes: encodeFrameHeader(frame, seed),
     read: (bytes) => parseFrameHeader(bytes, new DataView(bytes.buffer), 0, { seed, segmentId: 12, position: 8192 }),

@@ -2,9 +2,7 @@
 
 import type { Store } from '../../../src/base/store.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
-import { decodeArchivedTopic } from '../../../src/protocol/archived-topic.ts';
-import { decodeRecords, forked, LogError } from '../../../src/protocol/index.ts';
-import { lostRangeAt, lostRangesOf, offsetBefore } from '../../../src/protocol/lost-offsets.ts';
+import { decodeRecords, LogError } from '../../../src/protocol/index.ts';
 import type { FoundPartition } from '../../../src/tools/archive/contents.ts';
 import { batchesOf, offsetNear, titleOf } from '../../../src/tools/archive/reader.ts';
 import { lookUpTopic } from '../../../src/tools/archive/topic-lookup.ts';
@@ -89,7 +87,7 @@ async function select(
   throw new LogError('NOT_FOUND', `${store.location} has no records of ${what}.`);
 }
 
-/** Yields the records of each batch. @throws LogError OUT_OF_RANGE or STALE_TOKEN, and as batchesOf(). */
+/** Yields the records of each batch. @throws LogError OUT_OF_RANGE, and as batchesOf(). */
 async function* recordsOf(
   store: Store,
   found: FoundPartition,
@@ -113,11 +111,7 @@ async function* recordsOf(
 async function offsetOf(store: Store, found: FoundPartition, start: Start): Promise<number> {
   if (start === 'earliest') return found.firstOffset;
   if ('timestamp' in start) return await offsetNear(store, found, start.timestamp);
-  const { topic, partition, description } = found.head!;
-  const lost = description === undefined ? [] : lostRangesOf(decodeArchivedTopic(description), partition);
-  if ('last' in start) return Math.max(found.firstOffset, offsetBefore(lost, found.nextOffset, start.last));
-  const range = lostRangeAt(lost, start.offset);
-  if (range !== undefined) throw forked(topic, partition, start.offset, range.from);
+  if ('last' in start) return Math.max(found.firstOffset, found.nextOffset - start.last);
   if (start.offset <= found.nextOffset) return start.offset;
   const what = `The archived records of ${titleOf(found)} end at offset ${found.nextOffset}, before ${start.offset}.`;
   throw new LogError('OUT_OF_RANGE', what);

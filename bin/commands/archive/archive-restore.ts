@@ -17,9 +17,7 @@ import {
 } from '../../../src/tools/backup/from-archive/choices.ts';
 import { restoreArchive } from '../../../src/tools/backup/from-archive/restore-archive.ts';
 import { expectLevelMin } from '../../../src/tools/copy/level-check.ts';
-import { planOffsets } from '../../../src/tools/copy/new-offsets.ts';
 import { CLIENT_FLAGS, type Command, type Invocation } from '../../cli/command.ts';
-import { KEEP_OFFSETS_FLAGS } from '../../cli/keep-offsets.ts';
 import { withClient } from '../../cli/open-client.ts';
 import { type Column, renderDocument, renderTable } from '../../cli/render.ts';
 import { parseCount } from '../../cli/values.ts';
@@ -69,7 +67,6 @@ export const archiveRestore: Command = {
     'keep-gaps': { kind: 'switch', description: 'Leave the offsets of missing records empty, instead of failing.' },
     'accept-missing': { kind: 'switch', description: 'Begin each partition after its last gap, instead of failing.' },
     without: { kind: 'list', description: 'Ignore this object. Repeat the flag for several.', placeholder: 'OBJECT' },
-    ...KEEP_OFFSETS_FLAGS,
     ...STORE_FLAGS,
   },
   examples: [
@@ -111,18 +108,8 @@ export const archiveRestore: Command = {
       if (invocation.isOn('dry-run')) return;
       const restoreWith = async (client: Client): Promise<void> => {
         await expectLevelMin(nodePlatform, client, 'cluster');
-        const keepOffsets = await planOffsets(client, invocation.isOn('keep-offsets'), terminal);
         if ((await client.admin.cluster()).clusterId === clusterId) terminal.caution(OWN_ARCHIVE);
-        await restoreArchive({
-          ...choices,
-          ...settings,
-          keepOffsets,
-          client,
-          store,
-          clusterId,
-          survey,
-          report: terminal,
-        });
+        await restoreArchive({ ...choices, ...settings, client, store, clusterId, survey, report: terminal });
         terminal.clearProgress();
         print(true, `restored and verified ${countOf(partitions.length, 'partition')} of ${name}`);
       };

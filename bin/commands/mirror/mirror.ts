@@ -6,7 +6,6 @@ import { type Client, connect, createClient, nodePlatform } from '../../../src/c
 import { itemsOf } from '../../../src/config/text.ts';
 import { isCovered } from '../../../src/protocol/index.ts';
 import { expectLevelMin } from '../../../src/tools/copy/level-check.ts';
-import { planOffsets } from '../../../src/tools/copy/new-offsets.ts';
 import { PRODUCERS_START_OVER } from '../../../src/tools/copy/start-over.ts';
 import { runMirror } from '../../../src/tools/mirror/mirror.ts';
 import { type Promoted, promote } from '../../../src/tools/mirror/promotion.ts';
@@ -17,7 +16,6 @@ import { type SwitchParts, switchOver } from '../../../src/tools/mirror/switch.t
 import { INTERVALS } from '../../../src/tools/mirror/timing.ts';
 import { CLIENT_FLAGS, type Command, type Flags, type Invocation } from '../../cli/command.ts';
 import { EXIT_OTHER, ExitError } from '../../cli/exit.ts';
-import { KEEP_OFFSETS_FLAGS } from '../../cli/keep-offsets.ts';
 import { failIfOmitted } from '../../cli/omissions.ts';
 import { requestTimeoutMs, securityOf } from '../../cli/open-client.ts';
 import { type Column, renderDocument, renderList } from '../../cli/render.ts';
@@ -191,15 +189,13 @@ export const mirrorStatus: Command = {
 };
 
 export const mirrorPromote: Command = {
-  flags: { ...TO_FLAGS, topic: TOPIC_FLAG, ...KEEP_OFFSETS_FLAGS },
+  flags: { ...TO_FLAGS, topic: TOPIC_FLAG },
   examples: [["$0 mirror promote --to us.example:4437 -t 'orders*'", 'let applications write to these copies']],
   run: (invocation) =>
     withCluster(invocation, 'to', (target) =>
-      failIfOmitted(invocation, async (omit) => {
-        const keepOffsets = await planOffsets(target, invocation.isOn('keep-offsets'), invocation.terminal);
-        const parts = { ...partsOf(invocation, target), omit, keepsOffsets: () => keepOffsets };
-        print(invocation, await promote(parts));
-      }),
+      failIfOmitted(invocation, async (omit) =>
+        print(invocation, await promote({ ...partsOf(invocation, target), omit })),
+      ),
     ),
 };
 
@@ -253,7 +249,6 @@ export const mirrorReinstate: Command = {
       kind: 'switch',
       description: 'Do not ask the target. If it has promoted a topic, both clusters accept writes.',
     },
-    ...KEEP_OFFSETS_FLAGS,
   },
   examples: [
     ["$0 mirror reinstate --from eu.example:4437 --to us.example:4437 -t 'orders*'", 'stay in the first cluster'],
@@ -264,7 +259,7 @@ export const mirrorReinstate: Command = {
       const topics = await demotedIn(source, patternsOf(invocation));
       if (topics.length === 0) terminal.warn('no topic of these is demoted');
       else if (invocation.isOn('force'))
-        await reinstateUnchecked(source, topics, invocation.isOn('keep-offsets'), terminal);
+        for (const line of await reinstateUnchecked(source, topics)) terminal.caution(line);
       else
         await withCluster(invocation, 'to', (target) => reinstate({ ...partsOf(invocation, target), source }, topics));
       const rows = topics.map(({ name }) => ({ topic: name }));

@@ -8,9 +8,7 @@ import { type RestoreOptions, type RestoreSummary, restoreBackup } from '../../.
 import type { ArchiveOptions } from '../../../src/tools/backup/skipped-records.ts';
 import { describeSummary, TOPIC_FLAG } from '../../../src/tools/backup/summary.ts';
 import { expectLevelMin } from '../../../src/tools/copy/level-check.ts';
-import { planOffsets } from '../../../src/tools/copy/new-offsets.ts';
 import { CLIENT_FLAGS, type Command } from '../../cli/command.ts';
-import { KEEP_OFFSETS_FLAGS } from '../../cli/keep-offsets.ts';
 import { failIfOmitted } from '../../cli/omissions.ts';
 import { withClient } from '../../cli/open-client.ts';
 import { renderDocument } from '../../cli/render.ts';
@@ -38,7 +36,6 @@ export const snapshotRestore: Command = {
       kind: 'switch',
       description: `Leave out the users and issuers of a repository. With --topic, only \`${USERS}\` selects them.`,
     },
-    ...KEEP_OFFSETS_FLAGS,
     ...ARCHIVE_FLAGS,
     ...STORE_FLAGS,
   },
@@ -61,13 +58,12 @@ export const snapshotRestore: Command = {
       for (const line of summary.warnings) terminal.caution(line);
     };
     const asRestore = (
-      use: (client: Client, parts: ArchiveOptions & Pick<RestoreOptions, 'omit' | 'keepOffsets'>) => Promise<void>,
+      use: (client: Client, parts: ArchiveOptions & Pick<RestoreOptions, 'omit'>) => Promise<void>,
     ): Promise<void> =>
       withArchive(invocation, (archive) => {
         const restoreWith = async (client: Client): Promise<void> => {
           await expectLevelMin(nodePlatform, client, 'cluster');
-          const keepOffsets = await planOffsets(client, invocation.isOn('keep-offsets'), terminal);
-          await failIfOmitted(invocation, (omit) => use(client, { ...archive, omit, keepOffsets }));
+          await failIfOmitted(invocation, (omit) => use(client, { ...archive, omit }));
         };
         return withClient(invocation, restoreWith, { clientId: RESTORE_CLIENT_ID });
       });

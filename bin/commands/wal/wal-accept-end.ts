@@ -2,30 +2,24 @@
  * `logdrive wal accept-end`: accepts the ends of a stopped node's logs as they are, so that its votes count in full
  * and its stopped partitions continue. It can be interrupted and run again.
  */
-import { LOST_OFFSETS_LEVEL } from '../../../src/protocol/feature-level.ts';
-import { OFFSETS_CONTINUE, OFFSETS_SKIP } from '../../../src/tools/copy/new-offsets.ts';
 import { acceptEnd } from '../../../storage/index.ts';
 import type { Command } from '../../cli/command.ts';
-import { KEEP_OFFSETS_FLAGS } from '../../cli/keep-offsets.ts';
 import { renderDocument } from '../../cli/render.ts';
 import { CATALOG_LOG, CATALOG_WARNING, JOBS_WARNING } from '../cluster-accept-end.ts';
 import { LOG_FLAG, lockDirectory, openDirectory, rejectRunning, selectLogs, writingDisk } from './wal-directory.ts';
 
 export const walAcceptEnd: Command = {
-  flags: { log: LOG_FLAG, ...KEEP_OFFSETS_FLAGS },
+  flags: { log: LOG_FLAG },
   examples: [['$0 wal accept-end ./data --log 7', 'let group 7 elect a leader without its lost replica']],
   run: async (invocation) => {
     const path = invocation.argument('data-dir');
     await rejectRunning(path, 'use `logdrive cluster accept-end --data-dir DIR`, or stop the node first');
     const logs = selectLogs(invocation, await openDirectory(invocation, path));
-    const keepOffsets = invocation.isOn('keep-offsets');
-    const skipping = `from feature level ${LOST_OFFSETS_LEVEL}, ${OFFSETS_SKIP}`;
-    invocation.terminal.info(`where the only voter has lost records, ${keepOffsets ? OFFSETS_CONTINUE : skipping}`);
     const disk = writingDisk(path);
     const lock = await lockDirectory(invocation, disk, path);
     const accepted: number[] = [];
     try {
-      for (const { groupId } of logs) if (await acceptEnd(disk, path, groupId, keepOffsets)) accepted.push(groupId);
+      for (const { groupId } of logs) if (await acceptEnd(disk, path, groupId)) accepted.push(groupId);
     } finally {
       await lock.release();
     }

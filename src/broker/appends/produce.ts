@@ -21,14 +21,8 @@ import type { CatalogTopic } from '../../machines/index.ts';
 import type { NodeContext, Route } from '../../node/index.ts';
 import { crc32c, isWorthKeeping, type Partition, type ShortSequence } from '../../partition/index.ts';
 import { arrivalOf, codecIn, withHeaderOf } from '../../protocol/compressed-batch.ts';
-import {
-  type CopiedHeader,
-  checkCopiedBatch,
-  GAP_OFFSETS_MAX,
-  offsetsIn,
-  sequencesIn,
-} from '../../protocol/copied-batch.ts';
-import { LOST_OFFSETS_LEVEL, STREAM_VERSIONS_LEVEL } from '../../protocol/feature-level.ts';
+import { type CopiedHeader, checkCopiedBatch, offsetsIn } from '../../protocol/copied-batch.ts';
+import { STREAM_VERSIONS_LEVEL } from '../../protocol/feature-level.ts';
 import { type AnyBatch, copyOf, HollowBatch, headOf, wholeOf, withWholeBatch } from '../../protocol/hollow-batch.ts';
 import {
   APPEND_TIMEOUT_MS,
@@ -40,7 +34,6 @@ import {
   readBatchHeader,
   STORED_BATCH_BYTES_MAX,
 } from '../../protocol/index.ts';
-import { lostRangesOf } from '../../protocol/lost-offsets.ts';
 import { isOutdatedCount } from '../../protocol/refusals.ts';
 import type { RecordVersion } from '../../protocol/stream-versions.ts';
 import type { AppendRequest, AppendResult, Caller } from '../api.ts';
@@ -176,7 +169,6 @@ export class Produce {
     if (isNew && !(batch instanceof HollowBatch))
       expectMarkedValues(route.topic, batch, this.#parts.host.catalog.level);
     if (offsetsIn(header) > header.recordCount) this.#expectThinnedAllowed(request);
-    if (offsetsIn(header) > GAP_OFFSETS_MAX) expectLevel(this.#parts.host.catalog, LOST_OFFSETS_LEVEL, 'A wide gap');
     expectTimes(route.topic, request, (header as CopiedHeader).bundled?.length ?? 1);
     if (ifVersion !== undefined && 'bundled' in header) throw new LogError('INVALID', 'A bundle cannot use ifVersion.');
     if (ifVersion !== undefined && route.topic.streams !== true) throw withoutStreams(route.topic.name);
@@ -255,7 +247,7 @@ export class Produce {
     }
     this.#expectFloor(partition, Math.max(catalogIndex, lag.appliedIndex));
     // The newer of the two catalogs decides, so a leader that is behind still serves current nodes.
-    const layout = catalogIndex > lag.appliedIndex ? { partitions, hasStreams, resumesAt: head.resumesAt } : undefined;
+    const layout = catalogIndex > lag.appliedIndex ? { partitions, hasStreams } : undefined;
     const topic = host.catalog.topicOfGroup(head.groupId);
     if (topic !== undefined && layout === undefined) expectAppender(topic, head);
     const { producer } = head;
@@ -463,7 +455,6 @@ export class Produce {
       catalogIndex,
       partitions,
       hasStreams,
-      resumesAt: lostRangesOf(topic, route.partition.partition).at(-1)?.to,
       jobOrigin,
       shortSequence,
       placedBy: request.placedBy,
@@ -527,7 +518,7 @@ function resultOf({ route: { topic, partition }, header }: AdmittedAppend, answe
     topic: topic.name,
     partition: partition.partition,
     recordCount,
-    offsetCount: offsetsIn(header) > recordCount ? sequencesIn(offsetsIn(header)) : undefined,
+    offsetCount: offsetsIn(header) > recordCount ? offsetsIn(header) : undefined,
     baseOffset,
     appendTimeMs,
     term,

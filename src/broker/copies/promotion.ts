@@ -18,16 +18,8 @@
 import type { Random } from '../../base/env.ts';
 import type { Catalog, CatalogCommand, CatalogOutcome, CatalogTopic } from '../../machines/index.ts';
 import { describesTimes } from '../../protocol/copied-times.ts';
-import { COPIED_TIMES_LEVEL, LOST_OFFSETS_LEVEL } from '../../protocol/feature-level.ts';
-import {
-  type FieldsOf,
-  LATER_NUMBER_MIN,
-  LogError,
-  type MirrorMark,
-  type Timeline,
-  type TopicInfo,
-} from '../../protocol/index.ts';
-import { cannotSkip, resumeOffsetAt } from '../../protocol/lost-offsets.ts';
+import { COPIED_TIMES_LEVEL } from '../../protocol/feature-level.ts';
+import { type FieldsOf, LogError, type MirrorMark, type Timeline, type TopicInfo } from '../../protocol/index.ts';
 import { failAsUnknown } from '../leaders/leader-requests.ts';
 import { expectLevel } from '../nodes/feature-level.ts';
 import { expectEpoch } from './mirrored-topic.ts';
@@ -36,7 +28,6 @@ import { raiseTokenFloor } from './token-floor.ts';
 export interface PromotionParts {
   readonly random: Random;
   nowMs(): number;
-  sleep(ms: number): Promise<void>;
   /** The feature level of the cluster. */
   level(): number;
   /** The topic in this node's catalog. @throws LogError TOPIC_NOT_FOUND */
@@ -47,7 +38,8 @@ export interface PromotionParts {
   finalTail(groupId: number): Promise<number>;
 }
 
-/** Timeline numbers have at most 15 digits, like the other parts of a job id. */
+/** Timeline numbers are above every topic id, and have at most 15 digits like the other parts of a job id. */
+const NUMBER_MIN = 2 ** 32;
 const NUMBER_BYTES = 6;
 
 export function randomTimelineNumber(random: Random, min: number): number {
@@ -62,8 +54,6 @@ export function expectKnownCopy(
 ): void {
   if ((mirror?.hasTimes ?? mirror?.takenAtMs) !== undefined || timelines.some(describesTimes))
     expectLevel(catalog, COPIED_TIMES_LEVEL, 'A copy with append times');
-  if (timelines.every(({ resumesAt }) => resumesAt === undefined)) return;
-  expectLevel(catalog, LOST_OFFSETS_LEVEL, 'The copy of a topic that has skipped the offsets of lost records');
 }
 
 /** The tools of 0.11.0 send a described mark back, and would refuse its newer fields. */
@@ -79,10 +69,6 @@ export function describedMark({
 export async function promote(parts: PromotionParts, fields: FieldsOf<'promoteTopic'>): Promise<void> {
   const { topic, forgetSource, fenceOnly } = fields;
   if (fenceOnly === true && forgetSource === true) throw new LogError('INVALID', 'fenceOnly excludes forgetSource.');
-  const canSkip = parts.level() >= LOST_OFFSETS_LEVEL;
-  // The tools of 0.11.0 do not know the field, and must be able to recover a cluster at their level.
-  const { keepOffsets = !canSkip } = fields;
-  if (!keepOffsets && !canSkip) throw cannotSkip('keepOffsets');
   const { id: topicId } = parts.topic();
   const isReplaced = fields.topicId !== undefined && fields.topicId !== topicId;
   if (!isReplaced && fields.mirrorEpoch !== undefined) expectEpoch(parts.topic(), fields.mirrorEpoch);
@@ -92,11 +78,9 @@ export async function promote(parts: PromotionParts, fields: FieldsOf<'promoteTo
     const firstOffsets = await Promise.all(tails).catch(failAsUnknown);
     if (fenceOnly === true) return;
     await raiseTokenFloor(parts).catch(failAsUnknown);
-    const number = randomTimelineNumber(parts.random, LATER_NUMBER_MIN);
-    const atMs = parts.nowMs();
-    const resumesAt = keepOffsets ? undefined : resumeOffsetAt(atMs, parts.topic(), firstOffsets);
-    const command = { kind: 'start-timeline', topicId, number, firstOffsets, resumesAt, forgetSource, atMs } as const;
-    outcome = await parts.change(command).catch(failAsUnknown);
+    const number = randomTimelineNumber(parts.random, NUMBER_MIN);
+    const command = { kind: 'start-timeline', topicId, number, firstOffsets, forgetSource } as const;
+    outcome = await parts.change({ ...command, atMs: parts.nowMs() }).catch(failAsUnknown);
   }
   if (outcome === 'done' || outcome === 'exists') return;
   const options = { details: { topic } };

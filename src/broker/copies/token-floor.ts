@@ -10,7 +10,8 @@
 import type { CatalogCommand, CatalogOutcome } from '../../machines/index.ts';
 import type { NodeContext } from '../../node/index.ts';
 import { TOKEN_FLOOR_LEVEL } from '../../protocol/feature-level.ts';
-import { clockOffsetAt } from '../../protocol/lost-offsets.ts';
+
+const EPOCH_MS = Date.UTC(2026, 0);
 
 export interface TokenFloorParts {
   /** The feature level of the cluster. */
@@ -21,7 +22,7 @@ export interface TokenFloorParts {
 
 /** The floor for fencing tokens. If the clock is before 2026, Unix time in ms still exceeds every log index. */
 function floorAt(nowMs: number): number {
-  return Math.max(Math.floor(nowMs), clockOffsetAt(nowMs));
+  return Math.max(Math.floor(nowMs), (Math.floor(nowMs) - EPOCH_MS) * 1000);
 }
 
 /** Does nothing below TOKEN_FLOOR_LEVEL. */

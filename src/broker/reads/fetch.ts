@@ -24,7 +24,6 @@ import { CatchUpReader, type CatchUpReaders, REMOTE_POLLS_MAX } from './catch-up
 import { Forwarding } from './forwarding.ts';
 import { KafkaReads } from './kafka-reads.ts';
 import { LeaderTails, type Reached } from './leader-tails.ts';
-import { expectNoLostOffsets } from './lost-positions.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
 import { expectOrigin, LocalReader, type ReadSource, RemoteReader } from './readers.ts';
 import { ReplicaReads, type ReplicaReadsParts } from './replica-reads.ts';
@@ -90,7 +89,6 @@ export class Fetch {
   async #read(given: ReadRequest, caller: Caller): Promise<ReadResult> {
     const { clock, timers } = this.#parts.env;
     const route = this.#route(given.topic, given.partition, given);
-    if (given.isOldCopy === true) expectNoLostOffsets(route.topic, given.partition);
     const waitMs = Math.min(Math.max(0, given.waitMs), WAIT_MS_MAX);
     const request = { ...given, waitMs, bytesMax: Math.min(given.bytesMax, READ_BYTES_MAX) };
     if (!this.#isReadHere(route, request)) return this.#forwarding.read(route, request, caller);
@@ -157,11 +155,8 @@ export class Fetch {
     if (result.batches.length > 0 || leftMs <= 0) return result;
     const { stream, signal } = request;
     let from = result.fromOffset;
-    // A compaction gap may extend to the tail, so the wait starts after it. Lost offsets are committed before the next
-    // record, and must not end the wait either.
-    const { lost } = source.partition.reads;
-    const awaited = lost.find((range) => range.from === result.nextOffset)?.to ?? result.nextOffset;
-    if (stream === undefined) await waitPast(timers, source.partition, awaited, leftMs, signal);
+    // A compaction gap may extend to the tail, so the wait starts after it.
+    if (stream === undefined) await waitPast(timers, source.partition, result.nextOffset, leftMs, signal);
     else from = await waitForStream(timers, source.partition, stream, result.nextOffset, leftMs, signal);
     // This throws if the topic was deleted during the wait, instead of returning an empty result.
     const later = this.#replicas.refresh(source);

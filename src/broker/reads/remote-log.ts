@@ -4,13 +4,11 @@
  *
  * A view closes when its poll fails, when nobody uses it, and in a new term, whose log may have lost records.
  */
-
 import { onLogError } from '../../base/background.ts';
 import type { Env } from '../../base/env.ts';
 import { sleep } from '../../base/sleep.ts';
 import { NO_LEADER_RETRY_MS } from '../../node/index.ts';
 import { CommitFeed, type FeedWaiter, type WakeReason } from '../../partition/index.ts';
-import { type LostRange, offsetsBetween } from '../../protocol/lost-offsets.ts';
 import type { PartitionLog, ReadResult } from '../api.ts';
 import { bytesOf } from './read-budget.ts';
 
@@ -23,7 +21,6 @@ export class RemoteLog implements PartitionLog {
   /** A replica that receives new records has answered the last poll. */
   isFollowing = false;
   readonly #env: Pick<Env, 'clock' | 'timers'>;
-  readonly #lost: () => readonly LostRange[];
   readonly #onClose: () => void;
   readonly #feed = new CommitFeed();
   #usedAtMs = 0;
@@ -32,9 +29,8 @@ export class RemoteLog implements PartitionLog {
   #recordBytes = Number.POSITIVE_INFINITY;
   #isClosed = false;
 
-  constructor(env: Pick<Env, 'clock' | 'timers'>, lost: () => readonly LostRange[], onClose: () => void) {
+  constructor(env: Pick<Env, 'clock' | 'timers'>, onClose: () => void) {
     this.#env = env;
-    this.#lost = lost;
     this.#onClose = onClose;
   }
 
@@ -60,7 +56,7 @@ export class RemoteLog implements PartitionLog {
     this.#term ??= term;
     if (term > this.#term) this.close();
     if (term !== this.#term) return;
-    if (result.batches.length > 0) this.#recordBytes = bytesOf(result) / this.#recordsBetween(fromOffset, nextOffset);
+    if (result.batches.length > 0) this.#recordBytes = bytesOf(result) / (nextOffset - fromOffset);
     this.earliest = Math.max(this.earliest, earliest);
     this.tail = Math.max(this.tail, tail);
     this.#feed.advanced(this.tail);
@@ -73,12 +69,7 @@ export class RemoteLog implements PartitionLog {
   /** An estimate, because a poll reports no sizes. */
   bytesFrom(offset: number): number {
     if (this.#isClosed || offset < this.earliest || offset > this.tail) return Number.POSITIVE_INFINITY;
-    return offset === this.tail ? 0 : Math.ceil(this.#recordsBetween(offset, this.tail) * this.#recordBytes);
-  }
-
-  /** At least 1, because a gap without records still moves its reader. */
-  #recordsBetween(start: number, end: number): number {
-    return Math.max(1, offsetsBetween(this.#lost(), start, end));
+    return offset === this.tail ? 0 : Math.ceil((this.tail - offset) * this.#recordBytes);
   }
 
   close(): void {

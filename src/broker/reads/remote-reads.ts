@@ -1,10 +1,8 @@
 /** The reads and polls that Kafka's shared port sends to other nodes. They go to replicas that receive new records. */
-
 import { onLogError } from '../../base/background.ts';
 import { Fifo } from '../../base/fifo.ts';
 import type { CallOf } from '../../cluster/index.ts';
 import type { NodeContext, Route } from '../../node/index.ts';
-import type { LostRange } from '../../protocol/lost-offsets.ts';
 import type { Caller, ReadRequest, ReadResult } from '../api.ts';
 import { RemoteLog } from './remote-log.ts';
 
@@ -59,9 +57,8 @@ export class RemoteReads {
   }
 
   #open({ topic: { id }, partition: { groupId, partition } }: Route): RemoteLog {
-    const { env, routes, host } = this.#context;
-    const lost = (): readonly LostRange[] => host.catalog.lostRangesOf(groupId);
-    const log = new RemoteLog(env, lost, () => this.#logs.delete(groupId));
+    const { env, routes } = this.#context;
+    const log = new RemoteLog(env, () => this.#logs.delete(groupId));
     this.#logs.set(groupId, log);
     void log.follow(async (offset) => {
       const route = routes.partition({ id }, partition);

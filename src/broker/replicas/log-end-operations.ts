@@ -9,9 +9,7 @@
 import { CATALOG_GROUP } from '../../machines/index.ts';
 import type { NodeContext } from '../../node/index.ts';
 import { entriesIn, type FoundEnd, isOutOfHandles, isStorageError, UnacceptedLoss } from '../../partition/index.ts';
-import { LOST_OFFSETS_LEVEL } from '../../protocol/feature-level.ts';
 import { type FieldsOf, type LogEndInfo, type LogEndList, LogError } from '../../protocol/index.ts';
-import { cannotSkip } from '../../protocol/lost-offsets.ts';
 
 export interface LogEndParts {
   onCatalogOpened(): void;
@@ -44,7 +42,7 @@ export class LogEndOperations {
   }
 
   /** @param isOwner The caller has shown the token of the data directory. */
-  async accept({ node, log, lostEntries, keepOffsets }: FieldsOf<'acceptLogEnd'>, isOwner: boolean): Promise<object> {
+  async accept({ node, log, lostEntries }: FieldsOf<'acceptLogEnd'>, isOwner: boolean): Promise<object> {
     const { nodeId, host, env } = this.#context;
     if (node !== nodeId)
       throw new LogError('INVALID', `This is node "${nodeId}": send the request to the node that has the log.`);
@@ -60,13 +58,10 @@ export class LogEndOperations {
       const what = `Log ${log} has lost ${end.lostEntries} entries, not ${lostEntries}: list the log ends again.`;
       throw new LogError('VERSION_CONFLICT', what);
     }
-    const startsTimeline = end.state === 'stopped' && end.topic !== undefined;
-    if (startsTimeline && keepOffsets === false && host.catalog.level < LOST_OFFSETS_LEVEL)
-      throw cannotSkip('keepOffsets');
     // The next leader may be a replica that never had the lost entries, and so knows of no loss.
     if (log !== CATALOG_GROUP && end.state === 'waiting') await this.#parts.raiseTokenFloor();
     try {
-      await host.acceptEnd(log, keepOffsets);
+      await host.acceptEnd(log);
     } catch (cause) {
       if (!isStorageError(cause)) throw cause;
       const what = `Accepting the end of log ${log} failed: ${cause.message}.`;

@@ -12,10 +12,7 @@
 
 import { sleep } from '../../base/sleep.ts';
 import { type CatalogCommand, type CatalogOutcome, isPlacedOn } from '../../machines/index.ts';
-import type { FoundEnd } from '../../partition/index.ts';
-import { LOST_OFFSETS_LEVEL } from '../../protocol/feature-level.ts';
 import { historyOf, LOSS_NUMBER_MIN, LogError, timelinesOf } from '../../protocol/index.ts';
-import { resumeOffsetAt } from '../../protocol/lost-offsets.ts';
 import { randomTimelineNumber } from '../copies/promotion.ts';
 import { type CatalogContext, expectCurrentCatalog } from '../nodes/catalog-sync.ts';
 
@@ -24,28 +21,20 @@ export interface LossTimelineParts extends CatalogContext {
   change(command: CatalogCommand): Promise<CatalogOutcome>;
 }
 
-type Fork = {
-  readonly groupId: number;
-  readonly firstOffset: number;
-  readonly number: number;
-  readonly keepsOffsets: boolean;
-};
+type Fork = { readonly groupId: number; readonly firstOffset: number; readonly number: number };
 
 const RETRY_MS = 250;
 
-/**
- * Runs step 2, and waits for the catalog's leader as long as necessary.
- * @throws if offsets must be skipped, and the history has no room for that. The log then keeps its file.
- */
+/** Runs step 2, and waits for the catalog's leader as long as necessary. */
 export async function startLossTimeline(
   parts: LossTimelineParts,
   groupId: number,
-  { nextOffset: firstOffset, keepsOffsets }: Pick<FoundEnd, 'nextOffset' | 'keepsOffsets'>,
+  firstOffset: number,
   isGivenUp: () => boolean,
 ): Promise<void> {
   const { env, host } = parts;
   if (host.internalTopicOf(groupId) !== undefined) return;
-  const fork = { groupId, firstOffset, keepsOffsets, number: randomTimelineNumber(env.random, LOSS_NUMBER_MIN) };
+  const fork = { groupId, firstOffset, number: randomTimelineNumber(env.random, LOSS_NUMBER_MIN) };
   let hasWarned = false;
   for (; !isGivenUp(); await sleep(env.timers, RETRY_MS)) {
     try {
@@ -64,24 +53,14 @@ export async function startLossTimeline(
 
 /** @returns undefined if there is nothing to propose. */
 async function propose(parts: LossTimelineParts, fork: Fork): Promise<CatalogOutcome | undefined> {
-  const { groupId, firstOffset, number, keepsOffsets } = fork;
+  const { groupId, firstOffset, number } = fork;
   await expectCurrentCatalog(parts);
   const { catalog } = parts.host;
   const [topic, placed] = [catalog.topicOfGroup(groupId), catalog.partitionOf(groupId)];
   // The lost entries may have moved the partition to another node, where nothing is lost.
   if (topic === undefined || placed === undefined || !isPlacedOn(placed, parts.nodeId)) return undefined;
   const { partition } = placed;
-  // The losses of other partitions do not count: each of them would push this one further ahead of the clock.
-  const timelines = timelinesOf(historyOf(topic, catalog.clusterId), partition);
-  const after = timelines.at(-1)!.number;
+  const after = timelinesOf(historyOf(topic, catalog.clusterId), partition).at(-1)!.number;
   // An attempt that may have succeeded is repeated too, because the other nodes must know the timeline before step 3.
-  const skips = !keepsOffsets && catalog.level >= LOST_OFFSETS_LEVEL;
-  const resumesAt = skips ? resumeOffsetAt(parts.env.clock.nowMs(), { timelines }, [firstOffset]) : undefined;
-  const started = { partition, firstOffset, number, after, resumesAt };
-  const outcome = await parts.change({ kind: 'fork-partition', topicId: topic.id, ...started });
-  if (outcome !== 'too-many' || !skips) return outcome;
-  throw new Error(
-    `topic "${topic.name}" has too many timelines, so new records would reuse the offsets of lost ones; to allow ` +
-      `that, stop the node and run \`logdrive wal accept-end DIR --log ${groupId} --keep-offsets\``,
-  );
+  return await parts.change({ kind: 'fork-partition', topicId: topic.id, partition, firstOffset, number, after });
 }

@@ -10,7 +10,6 @@ import { LogError } from '../../protocol/index.ts';
 import { outOfFiles } from '../appends/append-errors.ts';
 import { expectAppended } from '../leaders/leader-requests.ts';
 import { type FeatureLevelParts, mustRaise } from '../nodes/feature-level.ts';
-import { expectTrimNotLost } from '../reads/lost-positions.ts';
 import { mustChange } from '../versions.ts';
 import { Placement } from './placement.ts';
 import { type CatalogHooks, TopicChanges, topicNamedBy } from './topic-changes.ts';
@@ -74,7 +73,6 @@ export class TopicLeader {
     const { earliest, tail } = partition.reads;
     if (!Number.isSafeInteger(before) || before < 0)
       throw new LogError('INVALID', `Cannot trim before ${before}: it is not a valid offset.`);
-    if (before > earliest) expectTrimNotLost(this.#parts.host.catalog, partition.groupId, before);
     if (before > tail) {
       await expectConfirmed(partition);
       throw new LogError('OUT_OF_RANGE', `Cannot trim before ${before}: the tail is ${tail}.`, {

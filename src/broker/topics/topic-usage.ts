@@ -7,7 +7,6 @@ import type { Timers } from '../../base/env.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import type { Host } from '../../node/index.ts';
 import { readBatchHeader } from '../../protocol/index.ts';
-import { offsetsBetween } from '../../protocol/lost-offsets.ts';
 import type { ReadResult } from '../api.ts';
 
 /** The counters since the node started. */
@@ -30,9 +29,6 @@ export interface TopicUsage extends Readonly<Traffic & Rates> {
   /** The sum of the tails of the partitions that this node leads. */
   readonly tail: number;
   readonly earliest: number;
-  /** The offsets of those partitions that are not lost: from the log start on, and from 0 on. */
-  readonly records: number;
-  readonly lifetimeRecords: number;
   /** Plain size of all replicas on this node, and their size on disk. */
   readonly storedBytes: number;
   readonly diskBytes: number;
@@ -96,8 +92,7 @@ export class TopicUsages {
     const uses: TopicUsage[] = [];
     let left = PARTITIONS_PER_TICK;
     for (const { id, name, partitions } of topics) {
-      const led = { tail: 0, earliest: 0, records: 0, lifetimeRecords: 0 };
-      const use = { topicId: id, topic: name, ...this.#of(id), ...led, storedBytes: 0, diskBytes: 0 };
+      const use = { topicId: id, topic: name, ...this.#of(id), tail: 0, earliest: 0, storedBytes: 0, diskBytes: 0 };
       for (const { groupId } of partitions) {
         const status = this.#host.get(groupId)?.status;
         if (status === undefined) continue;
@@ -106,9 +101,6 @@ export class TopicUsages {
         if (status.role !== 'leader') continue;
         use.tail += status.tail;
         use.earliest += status.earliest;
-        const lost = this.#host.catalog.lostRangesOf(groupId);
-        use.records += offsetsBetween(lost, status.earliest, status.tail);
-        use.lifetimeRecords += offsetsBetween(lost, 0, status.tail);
       }
       uses.push(use);
       left -= partitions.length;

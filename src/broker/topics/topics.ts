@@ -49,7 +49,6 @@ import {
   type TopicRef,
   topicNameProblem,
 } from '../../protocol/index.ts';
-import { lostRangesOf, offsetsBetween } from '../../protocol/lost-offsets.ts';
 import { expectOnePartition } from '../../protocol/read-defaults.ts';
 import { settingsVersionOf } from '../../protocol/settings-version.ts';
 import { withoutStreams } from '../appends/append-errors.ts';
@@ -449,8 +448,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     const topic = (): CatalogTopic => routes.topic({ name });
     const change = (command: CatalogCommand): Promise<CatalogOutcome> => this.change(command, deadlineMs);
     const level = (): number => host.catalog.level;
-    const time = { nowMs: () => env.clock.nowMs(), sleep: (ms: number) => sleep(env.timers, ms) };
-    return { random: env.random, ...time, level, topic, change, finalTail };
+    return { random: env.random, nowMs: () => env.clock.nowMs(), level, topic, change, finalTail };
   }
 
   /** Resolves when the change is committed. The new replicas are created and catch up afterward. */
@@ -705,7 +703,6 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
         status?.isDamaged === true ? (this.#parts.host.readable(groupId)?.streamsFromMin ?? 0) : status?.tail;
       const switchedFrom = topic.streams && (status?.streamsFrom ?? lowerBound);
       const from = topic.wasSwitched === true ? switchedFrom : streamsFrom;
-      const lostOffsets = lostRangesOf(topic, partition);
       const isStreamsFromFinal = topic.wasSwitched !== true || status?.streamsFrom !== undefined;
       return {
         partition,
@@ -715,8 +712,6 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
         ...(move && { move: { from: move.from, to: move.to } }),
         earliest: status?.earliest ?? 0,
         tail: status?.tail ?? 0,
-        ...(status && { records: offsetsBetween(lostOffsets, status.earliest, status.tail) }),
-        ...(lostOffsets.length > 0 && { lostOffsets }),
         state: status === undefined ? 'unknown' : status.isDamaged ? 'damaged' : 'ok',
         ...(leadership?.leader === undefined && status !== undefined && this.#unconfirmedEnd(status)),
         ...(from !== undefined && { streamsFrom: from, isStreamsFromFinal }),

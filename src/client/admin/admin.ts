@@ -333,11 +333,6 @@ export interface PromoteOptions extends AdminCallOptions {
   readonly forgetSource?: boolean;
   /** The id that the topic must have. */
   readonly topicId?: number | undefined;
-  /**
-   * New records continue at the tails. Pass true only if the copy has every record of its source. Default: false, but
-   * true below feature level 17, which refuses false.
-   */
-  readonly keepOffsets?: boolean | undefined;
 }
 
 export interface OverviewOptions extends AdminCallOptions {
@@ -526,14 +521,8 @@ export interface Admin {
   canStop(nodes: readonly string[], options?: AdminCallOptions): Promise<StopCheck>;
   /** Lists the logs of one node whose end is lost or in doubt. Connect to that node alone, with `discover: false`. */
   listLogEnds(options?: AdminCallOptions): Promise<LogEndList>;
-  /**
-   * Accepts an end that `listLogEnds()` has returned. Acknowledged records after it may be lost permanently.
-   * `keepOffsets` works as in PromoteOptions.
-   */
-  acceptLogEnd(
-    end: { node: string; log: number; lostEntries: number; keepOffsets?: boolean },
-    options?: AdminCallOptions,
-  ): Promise<void>;
+  /** Accepts an end that `listLogEnds()` has returned. Acknowledged records after it may be lost permanently. */
+  acceptLogEnd(end: { node: string; log: number; lostEntries: number }, options?: AdminCallOptions): Promise<void>;
   /**
    * Raises the feature level to that of the client's release. Afterward, no node can go back to an older release.
    * @throws LogError UNSUPPORTED while a member is down, runs an earlier release, or has a lower `featureLevelMax`
@@ -972,9 +961,9 @@ export class ClientAdmin implements Admin {
   }
 
   async promoteTopic(name: string, options: PromoteOptions = {}): Promise<TopicInfo> {
-    checkOptions('promoteTopic()', options, { forgetSource: true, topicId: true, keepOffsets: true, signal: true });
-    const { forgetSource, topicId, keepOffsets, ...call } = options;
-    const topic = await this.#run('promoteTopic', { topic: name, forgetSource, topicId, keepOffsets }, call);
+    checkOptions('promoteTopic()', options, { forgetSource: true, topicId: true, signal: true });
+    const { forgetSource, topicId, ...call } = options;
+    const topic = await this.#run('promoteTopic', { topic: name, forgetSource, topicId }, call);
     this.#directory.learn(topic);
     return topic;
   }
@@ -1360,7 +1349,7 @@ export class ClientAdmin implements Admin {
     const call = { signal: options?.signal };
     const parts: ResetParts = {
       describeGroup: () => this.describeGroup(group, call),
-      partitionsOf: async (topic) => (await this.describeTopic(topic, call)).partitions,
+      partitionsOf: async (topic) => (await this.describeTopic(topic, call)).partitions.length,
       locate: (topic, partition) => this.#locate(topic, { ...call, partition, from: options.to }),
       save: (positions) => this.savePositions(group, positions, call),
     };

@@ -5,7 +5,6 @@
 
 import { countOf } from '../../base/format.ts';
 import { LogError, sumOfCounts, type TopicInfo } from '../../protocol/index.ts';
-import { recordsIn } from '../../protocol/lost-offsets.ts';
 import type { Admin } from './admin.ts';
 
 const GROUPS_AT_ONCE = 16;
@@ -77,8 +76,8 @@ async function queueLines(admin: Admin, topic: string, signal: AbortSignal): Pro
   return lines;
 }
 
-function storedIn(partition: TopicInfo['partitions'][number]): number | undefined {
-  return partition.state === 'ok' ? recordsIn(partition) : undefined;
+function storedIn({ state, earliest, tail }: TopicInfo['partitions'][number]): number | undefined {
+  return state === 'ok' ? tail - earliest : undefined;
 }
 
 function amount(counts: readonly (number | undefined)[], noun: string): string {

@@ -8,10 +8,8 @@ import {
   type GroupInfo,
   LogError,
   type MissingPartition,
-  type PartitionInfo,
   type PositionUpdate,
 } from '../../protocol/index.ts';
-import { type LostRange, offsetsBetween } from '../../protocol/lost-offsets.ts';
 import { checkOptions, type OptionNames } from '../connection/options.ts';
 import { checkedCount, type StartAt, wireStartAt } from '../connection/start-at.ts';
 
@@ -61,7 +59,7 @@ export type Locate = (
 /** The calls that a reset makes. */
 export interface ResetParts {
   describeGroup(): Promise<GroupInfo>;
-  partitionsOf(topic: string): Promise<readonly PartitionInfo[]>;
+  partitionsOf(topic: string): Promise<number>;
   locate(topic: string, partition: number): ReturnType<Locate>;
   save(positions: readonly PositionUpdate[]): Promise<void>;
 }
@@ -85,9 +83,9 @@ export async function resetGroup(parts: ResetParts, name: string, options: Reset
   const isPartial = isOn('partial');
   const group = await groupOf(parts, name, isOn('create'));
   const topic = options.topic ?? onlyTopicOf(group);
-  const stored = await parts.partitionsOf(topic);
+  const count = await parts.partitionsOf(topic);
   const only = options.partition === undefined ? undefined : checkedCount(options.partition, 'A partition');
-  const wanted = only === undefined ? stored.map(({ partition }) => partition) : [only];
+  const wanted = only === undefined ? Array.from({ length: count }, (_, partition) => partition) : [only];
   if (start.kind === 'offset' && start.offset > 0 && wanted.length > 1) {
     const what = `An offset belongs to one partition, and topic "${topic}" has ${wanted.length}.`;
     throw new LogError('INVALID', `${what} Name the partition whose position moves.`, { details: { topic } });
@@ -98,7 +96,7 @@ export async function resetGroup(parts: ResetParts, name: string, options: Reset
   const found = await Promise.all(
     wanted.map(async (partition): Promise<readonly PositionMove[]> => {
       try {
-        return [await moveOf(parts, group, { topic, partition }, stored[partition]?.lostOffsets ?? [])];
+        return [await moveOf(parts, group, topic, partition)];
       } catch (error) {
         if (!isPartial || !LogError.is(error) || !error.retriable) throw error;
         missing.push({ partition, reason: error.message });
@@ -142,16 +140,11 @@ function expectUnread({ group, partitions }: GroupInfo, topic: string, wanted: r
   });
 }
 
-async function moveOf(
-  parts: ResetParts,
-  group: GroupInfo,
-  { topic, partition }: { readonly topic: string; readonly partition: number },
-  lost: readonly LostRange[],
-): Promise<PositionMove> {
+async function moveOf(parts: ResetParts, group: GroupInfo, topic: string, partition: number): Promise<PositionMove> {
   const { offset: to, earliest } = await parts.locate(topic, partition);
   const from = group.partitions.find((row) => row.topic === topic && row.partition === partition)?.next;
   if (from === undefined) return { partition, from, to, repeated: undefined, skipped: undefined };
   // Retention may have deleted records since the position was saved.
   const next = Math.max(from, earliest);
-  return { partition, from, to, repeated: offsetsBetween(lost, to, next), skipped: offsetsBetween(lost, next, to) };
+  return { partition, from, to, repeated: Math.max(0, next - to), skipped: Math.max(0, to - next) };
 }

@@ -11,7 +11,6 @@ import {
   TOMBSTONE_RETENTION_MS_DEFAULT,
   type TopicInfo,
 } from '../../protocol/index.ts';
-import { offsetsBetween, recordsIn } from '../../protocol/lost-offsets.ts';
 import type { Client } from '../client.ts';
 import type { RetentionSpec } from './topic-spec.ts';
 
@@ -129,8 +128,7 @@ async function beyondLimits(
   let lost = 0;
   let keys = 0;
   if (topic.compaction === undefined) {
-    for (const [at, one] of topic.partitions.entries())
-      lost += offsetsBetween(one.lostOffsets ?? [], one.earliest, starts[at]!);
+    for (const [at, one] of topic.partitions.entries()) lost += starts[at]! - one.earliest;
   } else {
     // The offsets of a compacted topic have holes, so its records are read.
     const losesValue = (state: KeyState | undefined, start: number): number =>
@@ -177,7 +175,7 @@ async function idleStreams(
 function storedIn({ partitions }: TopicInfo): number {
   const silent = partitions.find(({ state }) => state !== 'ok');
   if (silent !== undefined) throw new LogError('NO_LEADER', `Partition ${silent.partition} has not answered.`);
-  return partitions.reduce((sum, partition) => sum + recordsIn(partition), 0);
+  return partitions.reduce((sum, { earliest, tail }) => sum + tail - earliest, 0);
 }
 
 const RAW = { markers: true, onMissedDeletions: 'ignore' } as const;

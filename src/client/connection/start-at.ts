@@ -2,7 +2,6 @@
 
 import { momentOf } from '../../base/times.ts';
 import { LogError, shown, type StartAt as WireStartAt } from '../../protocol/index.ts';
-import { type LostRange, offsetBefore } from '../../protocol/lost-offsets.ts';
 
 /** Where reading starts. */
 export type StartAt =
@@ -59,10 +58,9 @@ export function wireStartAt(start: StartAt): WireStartAt {
 export function startBefore(
   { earliest, tail }: { readonly earliest: number; readonly tail: number },
   start: WireStartAt,
-  lost: readonly LostRange[],
 ): WireStartAt {
   if (start.kind !== 'last') return start;
-  const offset = offsetBefore(lost, tail, start.count);
+  const offset = tail - start.count;
   return offset > earliest ? { kind: 'offset', offset } : { kind: 'earliest' };
 }
 

@@ -7,7 +7,6 @@
 import type { TimerHandle, Timers } from '../../base/env.ts';
 import { sleep } from '../../base/sleep.ts';
 import { LogError, readTopicNameProblem, type TopicInfo } from '../../protocol/index.ts';
-import { offsetsBetween, SKIPPED_MIN } from '../../protocol/lost-offsets.ts';
 import { AckedTails } from './acked-tails.ts';
 import type { Connection } from './connection.ts';
 import type { EventHub } from './events.ts';
@@ -106,12 +105,6 @@ export class TopicDirectory {
     }
     const what = `The leader of a partition reports ${partitions} partitions of topic "${name}", but the catalog has fewer.`;
     throw new LogError('NOT_YET', what, { details: { topic: name } });
-  }
-
-  /** Refreshes a topic if a partition has jumped to this tail, because the cached metadata may lack that gap. */
-  async learnLostOffsets({ topic, partition }: Pick<PartitionRef, 'topic' | 'partition'>, tail: number): Promise<void> {
-    const { lostOffsets = [], tail: knownTail = 0 } = this.known(topic)?.partitions[partition] ?? {};
-    if (offsetsBetween(lostOffsets, knownTail, tail) >= SKIPPED_MIN) await this.refresh(topic);
   }
 
   /** Refreshes a topic because a call names a partition that it lacks, and that may have been added. */

@@ -7,7 +7,6 @@
  */
 
 import { type CursorParts, FIELD_CHECKS, formatCursor, LogError, shown, type TopicInfo } from '../../protocol/index.ts';
-import { offsetsBetween } from '../../protocol/lost-offsets.ts';
 import { closedError } from '../connection/operation.ts';
 import { checkOptions } from '../connection/options.ts';
 import { checkedCount } from '../connection/start-at.ts';
@@ -116,8 +115,8 @@ export abstract class MergedRecords<V, K> implements RecordSource {
 
   get lag(): number {
     return this.readers.reduce(
-      (sum, { tail, position, lost }) =>
-        sum + (tail === undefined || position === undefined ? 0 : offsetsBetween(lost, position, tail)),
+      (sum, { tail, position }) =>
+        sum + (tail === undefined || position === undefined ? 0 : Math.max(0, tail - position)),
       0,
     );
   }

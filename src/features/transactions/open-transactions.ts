@@ -3,7 +3,6 @@
 import type { Context } from '../../broker/feature.ts';
 import { RunningTime } from '../../broker/nodes/running-time.ts';
 import { LogError } from '../../protocol/index.ts';
-import { lostRangesOf } from '../../protocol/lost-offsets.ts';
 import type { Home } from './home.ts';
 import { type Command, isSame, type Producer, type Writer } from './machine/index.ts';
 
@@ -74,9 +73,7 @@ export class OpenTransactions {
     if (topic === undefined) throw new LogError('NOT_YET', "The transaction's coordinator does not know the topic.");
     const { partition } = host.catalog.partitionOf(target)!;
     const caller = { name: 'transactions', address: '', protocol: 'in-process', inflightBytes: 0 } as const;
-    const { tail } = await fetch.tail({ id: topic.id }, partition, caller);
-    // The next append skips the offsets that a restore has given up.
-    return Math.max(tail, lostRangesOf(topic, partition).at(-1)?.to ?? 0);
+    return (await fetch.tail({ id: topic.id }, partition, caller)).tail;
   }
 
   #openingOf(writer: Writer): Opening | undefined {

@@ -3,10 +3,8 @@
  * the age of the oldest entry that it lacks. Both come from the header of that entry, so they survive a change of
  * leader. Measuring sends no message and gives the core no input, so an idle partition stays quiescent.
  */
-
 import { type EntryHeader, isStorageError, type Log } from '../../../storage/index.ts';
 import type { Clock } from '../../base/env.ts';
-import { offsetsBetween } from '../../protocol/lost-offsets.ts';
 import type { LogIndex, NodeId, Raft } from '../../raft/index.ts';
 import type { Reads } from '../reads.ts';
 import type { TailCache } from '../state/tail-cache.ts';
@@ -23,7 +21,7 @@ export interface FollowerLagParts {
   readonly raft: Raft;
   readonly log: Log;
   readonly cache: TailCache;
-  readonly reads: Pick<Reads, 'tail' | 'lost'>;
+  readonly reads: Pick<Reads, 'tail'>;
   readonly clock: Pick<Clock, 'nowMs'>;
   /** Entries may then have the times of a source, so a lag counts from when the entry was first found missing. */
   isClockStopped(): boolean;
@@ -61,7 +59,7 @@ export class FollowerLag {
     const { index, baseOffset = reads.tail, appendTimeMs = log.lastAppendTimeMs } = position ?? {};
     return {
       node,
-      records: offsetsBetween(reads.lost, baseOffset, reads.tail),
+      records: Math.max(0, reads.tail - baseOffset),
       lagMs: Math.max(0, Math.floor(clock.nowMs() - appendTimeMs)),
       isLowerBound: isUnanswered || index !== missing || this.#parts.isClockStopped(),
     };

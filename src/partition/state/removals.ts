@@ -4,18 +4,15 @@
  * Invariant: a tombstone that is missing below #checked lies below `latest.before`. The replica's own passes remove
  * records only below #checked, and note each tombstone before its removal becomes visible. So a gap at or above
  * #checked is foreign: a peer or a copy has brought it, or a pass that left no record of it. Nobody knows whether such
- * a gap held a tombstone, so it counts as one, as soon as a read or a pass finds it. The offsets that a restore has
- * given up are no such gap, because they hold nothing that a valid position has passed.
+ * a gap held a tombstone, so it counts as one, as soon as a read or a pass finds it.
  *
  * Why a crash is harmless: the numbers are saved with the clean point, which any later rewrite voids. Without a clean
  * point, #checked is 0, and every gap is foreign.
  */
-
 import type { LogEntry, Offset } from '../../../storage/index.ts';
 import type { Clock } from '../../base/env.ts';
 import type { RemovedTombstones } from '../../base/missed-deletions.ts';
 import { readBatchHeader } from '../../protocol/index.ts';
-import { type LostRange, offsetsBetween } from '../../protocol/lost-offsets.ts';
 import { hasLostRecords } from '../compressed-entries.ts';
 
 export interface Removal {
@@ -70,20 +67,19 @@ export class Removals {
   }
 
   /** A pass calls this for its new entries, in order, before it removes anything from them. */
-  check(entry: LogEntry, lost: readonly LostRange[] = []): void {
-    const { baseOffset, recordCount } = entry.header;
-    const end = baseOffset + recordCount;
+  check(entry: LogEntry): void {
+    const end = entry.header.baseOffset + entry.header.recordCount;
     if (end <= this.#checked) return;
-    if (hasLostRecords(entry) && offsetsBetween(lost, baseOffset, end) > 0) this.note(end, this.#foreignAtMs);
+    if (hasLostRecords(entry)) this.note(end, this.#foreignAtMs);
     this.#checked = end;
   }
 
   /** Looks for a foreign gap in the result of a read of the offsets `from` to `to`. */
-  checkRead(from: Offset, to: Offset, batches: readonly Uint8Array[], lost: readonly LostRange[] = []): void {
+  checkRead(from: Offset, to: Offset, batches: readonly Uint8Array[]): void {
     if (to <= this.#checked) return;
     const headers = batches.map((batch) => readBatchHeader(batch)).filter((one) => one.baseOffset >= this.#checked);
     const start = Math.min(Math.max(from, this.#checked), headers[0]?.baseOffset ?? to);
     const found = headers.reduce((sum, { recordCount }) => sum + recordCount, 0);
-    if (found < offsetsBetween(lost, start, to)) this.note(to, this.#foreignAtMs);
+    if (found < to - start) this.note(to, this.#foreignAtMs);
   }
 }

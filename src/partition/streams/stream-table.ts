@@ -61,7 +61,7 @@ const TWO_32 = 2 ** 32;
 
 interface Part {
   rows: Int32Array;
-  /** The high word of each row's distance. A part gets it with its first stream that spans a wide gap. */
+  /** The high word of each row's distance. A part gets it with its first stream that spans 2^32 offsets. */
   far: Uint32Array | undefined;
   size: number;
 }

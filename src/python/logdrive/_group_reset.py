@@ -37,9 +37,8 @@ async def reset_group(
         message = f'Consumers of "{group}" read topic "{topic}": {", ".join(owners)}.'
         message += " A consumer that has not drained, or that has an instance, counts until its session ends."
         raise LogError("GROUP_IN_USE", message, details={"group": group, "topic": topic})
-    lost = {each["partition"]: each.get("lostOffsets", []) for each in described["partitions"]}
     found = await senders.send(
-        wanted, lambda each, _: _move(transport, topic, each, start, rows.get(each, {}).get("next"), lost.get(each, []))
+        wanted, lambda each, _: _move(transport, topic, each, start, rows.get(each, {}).get("next"))
     )
     moves: list[Json] = []
     for result in found.values():
@@ -86,9 +85,7 @@ def _only_topic(group: str, rows: list[Json]) -> str:
     raise LogError("INVALID", f'Group "{group}" has {has}. Name the topic whose positions move.')
 
 
-async def _move(
-    transport: Transport, topic: str, partition: int, start: Json, saved: int | None, lost: list[Json]
-) -> Json:
+async def _move(transport: Transport, topic: str, partition: int, start: Json, saved: int | None) -> Json:
     path = route("topics", topic, "records", partition=partition, **start, limit=1, maxBytes=1, level="linearizable")
     page = await transport.send(Request("GET", path))
     to = page["records"][0]["offset"] if page["records"] else page["nextOffset"]
@@ -97,9 +94,4 @@ async def _move(
         return move | {"repeated": None, "skipped": None}
     # Retention may have deleted records since the position was saved.
     position = max(saved, page["earliest"])
-    return move | {"repeated": _offsets_between(lost, to, position), "skipped": _offsets_between(lost, position, to)}
-
-
-def _offsets_between(lost: list[Json], start: int, end: int) -> int:
-    skipped: int = sum(max(0, min(each["to"], end) - max(each["from"], start)) for each in lost)
-    return max(0, end - start) - skipped
+    return move | {"repeated": max(0, position - to), "skipped": max(0, to - position)}

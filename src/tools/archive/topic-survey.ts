@@ -7,8 +7,7 @@ import { mapBounded, REQUESTS_AT_ONCE } from '../../base/map-bounded.ts';
 import type { Store } from '../../base/store.ts';
 import { UsageError } from '../../base/usage-error.ts';
 import { type ArchivedTopic, decodeArchivedTopic, isNewer } from '../../protocol/archived-topic.ts';
-import { LogError, NEVER, type Timeline } from '../../protocol/index.ts';
-import { type LostRange, lostRangesOf, offsetsBetween } from '../../protocol/lost-offsets.ts';
+import { followsLoss, LogError, NEVER, type Timeline } from '../../protocol/index.ts';
 import { type Conflict, findConflicts, type IndexedObject } from './conflicts.ts';
 import {
   type FoundObject,
@@ -34,8 +33,6 @@ export interface SurveyedPartition extends FoundPartition {
   /** The names of the objects whose index is damaged, or that were deleted after the listing. */
   readonly damaged: readonly string[];
   readonly conflicts: readonly Conflict[];
-  /** The offsets that the topic has skipped after a possible loss. Objects cover these, so they are no gaps. */
-  readonly lost: readonly LostRange[];
 }
 
 export interface TopicSurvey {
@@ -47,6 +44,14 @@ export interface TopicSurvey {
   readonly partitionsMin: number;
   /** The newest description in an object that is not ignored. Undefined if all those objects have version 1. */
   readonly described: ArchivedTopic | undefined;
+}
+
+/** An object that describes its topic. */
+interface Upload {
+  readonly partition: number;
+  readonly nextOffset: number;
+  /** The numbers of the timelines that the topic had then. */
+  readonly timelines: readonly number[];
 }
 
 const COMPARISONS_AT_ONCE = 4;
@@ -79,17 +84,22 @@ export async function surveyTopic(
     throw new Error(`${what}. Restore the objects in the store, or give up their records with:${flags}`);
   }
   let described: ArchivedTopic | undefined;
+  const uploads: Upload[] = [];
   const readIndexed = async (object: FoundObject): Promise<IndexedObject> => {
     const { head, blocks } = await indexOf(store, object);
     const own = head.description === undefined ? undefined : decodeArchivedTopic(head.description);
-    if (own !== undefined && (described === undefined || isNewer(own, described))) described = own;
+    if (own !== undefined) {
+      if (described === undefined || isNewer(own, described)) described = own;
+      const timelines = own.timelines.map(({ number }) => number);
+      uploads.push({ partition: head.partition, nextOffset: object.nextOffset, timelines });
+    }
     return indexed(object, blocks);
   };
   const count = logs.reduce((max, { head }) => Math.max(max, (head?.partition ?? 0) + 1), 0);
   const indexReads = new Semaphore(REQUESTS_AT_ONCE);
   // The comparison of overlapping objects has their blocks in memory.
   const comparisons = new Semaphore(COMPARISONS_AT_ONCE);
-  const surveyed = await mapBounded(new Array(count).keys(), async (partition) => {
+  const partitions = await mapBounded(new Array(count).keys(), async (partition) => {
     // A catalog that has lost entries may have given a partition a second log.
     const objects = logs.filter(({ head }) => head?.partition === partition).flatMap(objectsOf);
     objects.sort((a, b) => a.firstOffset - b.firstOffset);
@@ -97,34 +107,28 @@ export async function surveyTopic(
     const intact = await mapBounded(objects, (object) => indexReads.run(() => readIndexed(object)).catch(unlessLost));
     return await comparisons.run(() => surveyPartition(store, { topic, partition }, objects, intact));
   });
-  described &&= { ...described, timelines: described.timelines.map((one) => withoutUndoneLosses(one, surveyed)) };
-  const partitions = surveyed.map((one) => ({ ...one, lost: lostRangesOf(described, one.partition) }));
+  described &&= { ...described, timelines: described.timelines.filter((one) => !isUndoneLoss(one, uploads)) };
   const partitionsMin = Math.max(count, described?.partitions ?? 0);
   return { topic, topicId: logs[0]!.topicId, partitions, partitionsMin, described };
 }
 
 /**
  * An accepted loss may have taken records that were already uploaded. A restore from their objects returns to the
- * history before that loss. With the timeline of the loss, nodes would refuse every read from one of those records.
+ * history before that loss. With the timeline of the loss, a cursor from after it would continue in those records.
  */
-function withoutUndoneLosses(timeline: Timeline, surveyed: readonly Omit<SurveyedPartition, 'lost'>[]): Timeline {
-  const { firstOffsets, resumesAt = 0 } = timeline;
-  const isUndone = (first: number, at: number): boolean =>
-    surveyed.some(
-      ({ partition, objects }) =>
-        partition === at && objects.some(({ nextOffset }) => first < nextOffset && nextOffset < resumesAt),
-    );
-  return { ...timeline, firstOffsets: firstOffsets.map((first, at) => (isUndone(first, at) ? NEVER : first)) };
+function isUndoneLoss(timeline: Timeline, uploads: readonly Upload[]): boolean {
+  const hasLostRecords = ({ partition, nextOffset, timelines }: Upload): boolean =>
+    !timelines.includes(timeline.number) && nextOffset > (timeline.firstOffsets[partition] ?? NEVER);
+  return followsLoss(timeline) && uploads.some(hasLostRecords);
 }
 
 /** The size in a log of the records from an offset on. Records that several objects have count once. */
-export function entryBytesFrom({ objects, lost }: SurveyedPartition, from: number): number {
+export function entryBytesFrom({ objects }: SurveyedPartition, from: number): number {
   let bytes = 0;
   let next = from;
   for (const { firstOffset, nextOffset, entryBytes } of objects) {
     if (nextOffset <= next) continue;
-    const wanted = offsetsBetween(lost, Math.max(next, firstOffset), nextOffset);
-    if (wanted > 0) bytes += (entryBytes * wanted) / offsetsBetween(lost, firstOffset, nextOffset);
+    bytes += (entryBytes * (nextOffset - Math.max(next, firstOffset))) / (nextOffset - firstOffset);
     next = nextOffset;
   }
   return Math.ceil(bytes);
@@ -135,7 +139,7 @@ async function surveyPartition(
   head: ObjectHead,
   found: readonly FoundObject[],
   objects: readonly IndexedObject[],
-): Promise<Omit<SurveyedPartition, 'lost'>> {
+): Promise<SurveyedPartition> {
   const { groupId, topicId, firstOffset } = found[0]!;
   const range = { firstOffset, nextOffset: found.reduce((max, { nextOffset }) => Math.max(max, nextOffset), 0) };
   const intact = new Set(objects.map(({ name }) => name));

@@ -7,7 +7,6 @@
  */
 import { type Client, LogError } from '../../client/index.ts';
 import type { PartitionInfo } from '../../protocol/index.ts';
-import { lostRangesOf, offsetsBetween } from '../../protocol/lost-offsets.ts';
 import { type BatchRead, readFrom } from '../copy/read-batches.ts';
 import { mayHaveGaps, type SavedTopic } from './format.ts';
 import { nextOffsetOf } from './save-partition.ts';
@@ -35,8 +34,8 @@ export async function readEarly(
   { from, to }: Unsaved,
 ): Promise<EarlyRead | undefined> {
   if (from >= to || info?.storedBytes === undefined) return undefined;
-  const { partition, storedBytes, archived, records = 0 } = info;
-  const share = offsetsBetween(lostRangesOf(planned, partition), from, to) / Math.max(1, records);
+  const { partition, storedBytes, archived, earliest, tail } = info;
+  const share = (to - from) / Math.max(1, tail - earliest);
   if ((storedBytes + (archived?.bytes ?? 0)) * Math.min(1, share) > SMALL_BYTES) return undefined;
   try {
     const read = await readFrom(client.topic(planned.name), partition, from, planned.id, EARLY_BYTES_MAX);

@@ -8,7 +8,6 @@
  */
 
 import { LogError } from '../../protocol/index.ts';
-import { lostRangesOf, offsetsBetween } from '../../protocol/lost-offsets.ts';
 import { ownerOfSteps } from '../copy/steps.ts';
 import { exportAgain, type Saving } from './plan.ts';
 import type { CompactedPart } from './save-compacted.ts';
@@ -38,8 +37,7 @@ export class ErasedSteps {
     if (endsAtTails !== true || withoutMajority || this.#overtaken.has(topic)) return;
     const isFirst = this.#checked.size < this.#checked.add(`${topic}/${partition}`).size;
     const { records = 0, isThinned = false, firstOffset = tail } = writer.check.progressOf(topic, partition) ?? {};
-    const lost = lostRangesOf(writer.plan.topics[topic], partition);
-    const hasGaps = isThinned || records < offsetsBetween(lost, Math.min(saved.earliest, firstOffset), tail);
+    const hasGaps = isThinned || records < tail - Math.min(saved.earliest, firstOffset);
     // An earlier attempt may have ended between a gap and its check.
     if (!hasMetGaps && !(this.#isResumed && isFirst && hasGaps)) return;
     const { offset: tailNow } = await client.topic(name).tail(partition);

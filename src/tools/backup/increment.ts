@@ -11,7 +11,6 @@
 
 import { historyOf, isSameTimeline, LogError, mayHaveLoss, readBatchHeader } from '../../protocol/index.ts';
 import { lineageOf } from '../../protocol/lineage.ts';
-import { lostRangesOf, offsetsBetween } from '../../protocol/lost-offsets.ts';
 import { isArchiveUnavailable } from '../../protocol/refusals.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { findFork, isTrimmed, readFrom, UNCHECKED, uncheckedWarning } from '../copy/read-batches.ts';
@@ -69,8 +68,7 @@ export async function inherit(
     return parent.end.topics[at]!.flatMap((saved, partition) => {
       if (saved.archivedTo !== undefined && !skipsArchived(saving, topic)) return [];
       const earliest = firstStoredOf(saved);
-      const lost = lostRangesOf(parent.plan.topics[at], partition);
-      const { tail, bytes, records = offsetsBetween(lost, earliest, tail) } = saved;
+      const { tail, bytes, records = tail - earliest } = saved;
       const lastBatch = parent.end.lastBatches?.[at]?.[partition];
       return lastBatch && earliest < tail ? [{ topic, partition, earliest, tail, bytes, records, lastBatch }] : [];
     });

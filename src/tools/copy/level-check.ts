@@ -5,7 +5,7 @@
 import type { Env } from '../../base/env.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Client } from '../../client/index.ts';
-import { COPIED_TIMES_LEVEL, LEVEL_MIN, LOST_OFFSETS_LEVEL } from '../../protocol/feature-level.ts';
+import { COPIED_TIMES_LEVEL, LEVEL_MIN } from '../../protocol/feature-level.ts';
 import { LogError } from '../../protocol/index.ts';
 import { Lookups } from './lookups.ts';
 import { isRefusal } from './refusal.ts';
@@ -35,11 +35,6 @@ export async function expectLevelMin(
     if (pauses === 0) await awaitCatalog(client, what);
     await sleep(timers, PAUSE_MS);
   }
-}
-
-/** Whether a cluster can skip the offsets of lost records. */
-export function canSkipOffsets(client: Client): Promise<boolean> {
-  return hasFeatureLevel(client, LOST_OFFSETS_LEVEL);
 }
 
 /** Whether the copies in a cluster can keep the append times of their sources. */

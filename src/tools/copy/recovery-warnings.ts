@@ -4,6 +4,10 @@
  */
 import { HIDDEN_TOPIC } from '../../protocol/index.ts';
 
+export const OFFSETS_REUSED: string =
+  "New records reuse the offsets of lost records. Cursors notice that, but you must reset Kafka's consumers and " +
+  'readers that store bare offsets.';
+
 export interface Recovery {
   readonly topics: readonly string[];
   /** The recovery point in ms since the epoch; undefined if nothing is guaranteed. */
@@ -22,7 +26,7 @@ export function recoveryWarnings({ topics, atMs, hasQueues, groups }: Recovery):
   const jobs = hasQueues ? ' Jobs that were finished after the recovery point can run again.' : '';
   const outputs = groups.flatMap(({ name, targets }) => (targets === undefined ? [] : outputWarning(name, targets)));
   return [
-    `${topics.join(', ')}: ${loss} Prepared records without a verdict are lost.${jobs}`,
+    `${topics.join(', ')}: ${loss} Prepared records without a verdict are lost. ${OFFSETS_REUSED}${jobs}`,
     ...[...new Set(outputs)].sort(),
   ];
 }

@@ -2,7 +2,6 @@
 
 import type { Tail } from '../../client/index.ts';
 import { LogError, type PartitionInfo } from '../../protocol/index.ts';
-import { type LostRange, offsetsBetween } from '../../protocol/lost-offsets.ts';
 import type { Goal, PartitionCopy } from './partition-copy.ts';
 import type { SourceCursor } from './source-cursor.ts';
 import type { Progress, Report } from './state.ts';
@@ -59,7 +58,6 @@ export class FollowedPartition {
   #trustsPolls = true;
   #tail: number;
   #tailAtMs: number | undefined;
-  #lost: readonly LostRange[] = [];
   #isBusy = false;
   #retryAtMs = 0;
   /** The trim of the last attempt that has ended; undefined until one has. */
@@ -139,7 +137,7 @@ export class FollowedPartition {
   get progress(): Progress {
     const { next, recordBytes } = this.#copy;
     const [partition, tail] = [this.#partition, this.#tail];
-    const lagBytes = Math.round(offsetsBetween(this.#lost, next ?? tail, tail) * recordBytes);
+    const lagBytes = Math.round(Math.max(0, tail - (next ?? tail)) * recordBytes);
     const hasTerm = this.#hadTerm || this.cursor.term !== undefined;
     const times = { tailAtMs: this.#tailAtMs, syncedAtMs: this.#confirmed.atMs };
     return { partition, next, tail, lagBytes, ...times, hasTerm, checkError: this.cursor.checkError?.message };
@@ -155,8 +153,7 @@ export class FollowedPartition {
    * @param atMs When the poll was sent.
    * @param limit The copy must stop at this offset.
    */
-  follow({ earliest, tail, term, state, lostOffsets = [] }: PartitionInfo, atMs: number, limit: number): void {
-    this.#lost = lostOffsets;
+  follow({ earliest, tail, term, state }: PartitionInfo, atMs: number, limit: number): void {
     if (state === 'unknown') return;
     this.#polledTerm = term;
     this.earliest = Math.max(this.earliest, earliest);

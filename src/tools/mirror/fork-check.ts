@@ -2,7 +2,6 @@
 import { basename } from 'node:path';
 import { parseName } from '../../../storage/archive/index.ts';
 import { mayHaveLoss, type TopicInfo } from '../../protocol/index.ts';
-import { lostRangesOf, offsetBefore } from '../../protocol/lost-offsets.ts';
 import { isArchiveUnavailable } from '../../protocol/refusals.ts';
 import { findFork, UNCHECKED } from '../copy/read-batches.ts';
 import { isRefusal } from '../copy/refusal.ts';
@@ -28,14 +27,10 @@ export async function compareTerm(
   return typeof fork === 'number' ? 'forked' : (fork ?? 'same');
 }
 
-/** Compares the last record below `end`. A copy can end just after the lost offsets of its source. */
-export async function compareLastRecord(parts: ForkCheckParts, end: number): Promise<Verdict> {
-  const offset = offsetBefore(lostRangesOf(parts.original(), parts.partition), end, 1);
+export async function compareRecord(parts: ForkCheckParts, offset: number): Promise<Verdict> {
   try {
-    return offset >= 0 && (await differsAt(parts, offset)) ? 'forked' : 'same';
+    return (await differsAt(parts, offset)) ? 'forked' : 'same';
   } catch (error) {
-    // The source has lost the record.
-    if (isRefusal(error, 'STALE_TOKEN')) return 'forked';
     const isInArchive = isArchiveUnavailable(error) || isAlteredObject(error);
     if (isInArchive && !mayHaveLoss(parts.original())) return UNCHECKED;
     throw error;
@@ -53,5 +48,5 @@ function isAlteredObject(error: unknown): boolean {
  */
 export async function repeatCheck(parts: ForkCheckParts, check: DeferredCheck): Promise<Verdict> {
   const verdict = await compareTerm(parts, check);
-  return verdict === 'same' ? await compareLastRecord(parts, check.end) : verdict;
+  return verdict === 'same' && check.end > 0 ? await compareRecord(parts, check.end - 1) : verdict;
 }

@@ -6,16 +6,13 @@ import type { Client, TopicInfo } from '../../client/index.ts';
 import { TOKEN_FLOOR_LEVEL } from '../../protocol/feature-level.ts';
 import { LogError } from '../../protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
-import { isHandedOver, setDemotion, skipOffsets, withDemotion } from '../copy/demotion.ts';
+import { isHandedOver, setDemotion } from '../copy/demotion.ts';
 import { hasFeatureLevel } from '../copy/level-check.ts';
-import { planOffsets } from '../copy/new-offsets.ts';
+import { OFFSETS_REUSED } from '../copy/recovery-warnings.ts';
 import { ignoring } from '../copy/refusal.ts';
 import { type LockParts, withPromotionLock } from './promotion.ts';
-import { raiseSourceTokens } from './source-tokens.ts';
+import { raiseSourceTokens, TOKENS_STAY } from './source-tokens.ts';
 import { clusterIdOf, currentTopicsOf, isCopy, isWanted } from './topics.ts';
-
-/** Only the target knows the fork. Kafka's consumers would skip any records between the fork and the tails. */
-const RESET_READERS = 'if the target has promoted a copy that lagged, reset each reader that has saved an offset there';
 
 /** The demoted topics among `patterns`, except those that have become copies. */
 export async function demotedIn(source: Client, patterns: readonly string[]): Promise<readonly TopicInfo[]> {
@@ -53,27 +50,20 @@ export async function reinstate(
 }
 
 /**
- * Reinstates the topics without asking the target, which may have promoted them. All of them skip the target's offsets
- * before the first one opens, so a crash leaves each topic either demoted or safe.
- * @throws LogError UNSUPPORTED if the source cannot skip offsets, unless `keepsOffsets` is set.
+ * Reinstates the topics without asking the target, which may have promoted them. The fencing tokens rise before the
+ * first topic opens, so a crash cannot leave a writable topic with tokens below those of the target.
+ * @returns the warnings about what can be lost or reused.
  */
-export async function reinstateUnchecked(
-  source: Client,
-  topics: readonly TopicInfo[],
-  keepsOffsets: boolean,
-  report: { info(line: string): void },
-): Promise<void> {
-  const handedOver = topics.filter(isHandedOver);
-  if (handedOver.length === 0) return await endDemotions(source, topics);
-  await planOffsets(source, keepsOffsets, report);
-  if (keepsOffsets) {
-    if (await hasFeatureLevel(source, TOKEN_FLOOR_LEVEL)) await raiseSourceTokens(source, handedOver[0]!.name);
-    return await endDemotions(source, topics);
+export async function reinstateUnchecked(source: Client, topics: readonly TopicInfo[]): Promise<readonly string[]> {
+  const handedOver = topics.filter(isHandedOver).map(({ name }) => name);
+  const warnings: string[] = [];
+  if (handedOver.length > 0) {
+    warnings.push(`${handedOver.join(', ')}: any records that the target has accepted are lost. ${OFFSETS_REUSED}`);
+    if (await hasFeatureLevel(source, TOKEN_FLOOR_LEVEL)) await raiseSourceTokens(source, handedOver[0]!);
+    else warnings.push(TOKENS_STAY);
   }
-  report.info(RESET_READERS);
-  await concurrently(handedOver, (topic) => skipOffsets(source, topic).catch(ignoring('TOPIC_NOT_FOUND')));
-  const skipped = topics.map((topic) => (isHandedOver(topic) ? withDemotion(topic, topic.demotion) : topic));
-  await endDemotions(source, skipped);
+  await endDemotions(source, topics);
+  return warnings;
 }
 
 async function endDemotions(source: Client, topics: readonly TopicInfo[]): Promise<void> {

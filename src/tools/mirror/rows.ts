@@ -163,9 +163,9 @@ export class Rows {
         return page.nextOffset >= page.tail;
       }
     } catch (error) {
-      if (position === undefined || !isRefusal(error, 'OUT_OF_RANGE', 'STALE_TOKEN', 'TRIMMED')) throw error;
+      if (position === undefined || !isRefusal(error, 'OUT_OF_RANGE', 'TRIMMED')) throw error;
     }
-    // The topic was trimmed, has lost records, or was deleted and created again.
+    // Somebody has trimmed the topic, or deleted it so that it was created again.
     this.#reset();
     return false;
   }

@@ -2,7 +2,7 @@
  * The position in a partition of the source below which the mirror has seen records, or state that describes them.
  * Nothing that is read from the partition changes the copy before advance() has accepted it.
  *
- * A log does not fork within a term: a source that has lost records continues in a later one. So the cursor
+ * A log does not fork within a term: a source that has lost records reuses their offsets in a later one. So the cursor
  * enters a new term only if it still holds at the partition's leader. That needs no leader of the catalog.
  *
  * The next mirror finds the cursor in the target, wherever this one is killed:
@@ -25,7 +25,7 @@ import { SerialQueue } from '../../base/serial-queue.ts';
 import { LogError, parseCursor } from '../../protocol/index.ts';
 import { hasLaterLoss } from '../../protocol/lineage.ts';
 import { UNCHECKED } from '../copy/read-batches.ts';
-import { compareLastRecord, compareTerm, type ForkCheckParts, repeatCheck } from './fork-check.ts';
+import { compareRecord, compareTerm, type ForkCheckParts, repeatCheck } from './fork-check.ts';
 import type { DeferredCheck, MirrorState } from './state.ts';
 
 export interface SourceCursorParts extends ForkCheckParts {
@@ -107,7 +107,7 @@ export class SourceCursor {
       const { offset: tail, term } = await source.topic(topic).tail(partition);
       let verdict = this.#isForked ? 'forked' : await compareTerm(this.#parts, { offset, term: stored });
       if (verdict === 'forked') await this.#storeFork();
-      if (verdict === 'same' && end > earliest && offset <= tail) verdict = await compareLastRecord(this.#parts, end);
+      if (verdict === 'same' && end > earliest && offset <= tail) verdict = await compareRecord(this.#parts, end - 1);
       this.#isForked ||= verdict === 'forked';
       this.#isDiverged = this.#isForked || offset > tail;
       if (this.#isDiverged) throw this.#stopped('has records that its source does not have, or their state');

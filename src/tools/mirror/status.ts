@@ -3,7 +3,6 @@
 import { escapeControls } from '../../base/control-characters.ts';
 import type { Client, PartitionInfo } from '../../client/index.ts';
 import { isCovered } from '../../protocol/index.ts';
-import { offsetsBetween } from '../../protocol/lost-offsets.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { isPartitionError, isRefusal } from '../copy/refusal.ts';
 import { hasPromotion, lastReport } from './legacy-state.ts';
@@ -186,7 +185,7 @@ function rowOf({
     source: topic.mirror.source,
     copied,
     sourceTail: tailAtMs === undefined ? undefined : tail,
-    lagRecords: problem === undefined ? offsetsBetween(info.lostOffsets ?? [], next ?? copied!, tail!) : undefined,
+    lagRecords: problem === undefined ? Math.max(0, tail! - (next ?? copied!)) : undefined,
     lagBytes: problem === undefined ? lagBytes : undefined,
     lagSeconds: syncedAtMs === undefined ? undefined : Math.max(0, nowMs - syncedAtMs) / 1_000,
     reportedAtMs: report?.atMs,

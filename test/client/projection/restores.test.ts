@@ -35,7 +35,7 @@ test('a projection continues after a restore, unless it has handled lost records
 
   const stale = { code: 'STALE_TOKEN', message: expect.stringContaining('Rebuild it') };
   await expect(catchUp(target, 'ahead')).rejects.toMatchObject(stale);
-  expect((await append(target, 'c')).offset).toBeGreaterThan(2 ** 32 - 1);
+  expect((await append(target, 'c')).offset).toBe(1);
   for (const group of ['ahead', 'grown']) await expect(catchUp(target, group)).rejects.toMatchObject(stale);
   expect([textOf('ahead'), textOf('grown')]).toEqual([expect.stringMatching(/^a(bg|gb)$/), 'ag']);
   expect([await catchUp(target, 'kept'), await catchUp(target, 'rebuilt')]).toEqual(['ac', 'ac']);

@@ -46,15 +46,3 @@ test('finds many jobs that are due at once, in small pieces, and each once', asy
   }
   expect(taken.sort((a, b) => a - b)).toEqual(Array.from(queue.postponed.from(), ({ offset }) => offset));
 });
-
-test('does not count the offsets that a restore has given up, or one worker would get all new jobs', () => {
-  const candidates = new Candidates({
-    nextTick: () => Promise.resolve(),
-    queue: () => new Queue('q', 1, 0),
-    found: () => undefined,
-    cachedAppendTimeOf: () => undefined,
-    offsetOfTime: async () => 0,
-    lost: () => [{ from: 2, to: 2 ** 40 }],
-  });
-  expect(candidates.countNew(2 ** 40 + 3)).toBe(5);
-});

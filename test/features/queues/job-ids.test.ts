@@ -56,10 +56,10 @@ test('a copied job keeps both ids, and a new one never gets those of a lost one'
   const after = await idsOf(worker, 2);
   expect(after.copied).toEqual(before.copied);
   const { id, timelines } = await us.admin.describeTopic('orders');
-  const { number, resumesAt } = timelines!.at(-1)!;
+  const { number } = timelines!.at(-1)!;
   expect(number).toBeGreaterThanOrEqual(2 ** 32);
   expect(id).not.toBe(timelines![0]!.number);
-  expect(after.new).toEqual({ id: `${number}-0-${resumesAt}`, eventId: `${us.cluster.id}-${number}-0-${resumesAt}` });
+  expect(after.new).toEqual({ id: `${number}-0-1`, eventId: `${us.cluster.id}-${number}-0-1` });
   expect(shown).toEqual([after.copied!.id, after.new!.id]);
 });
 
@@ -138,7 +138,7 @@ test('workers over HTTP get the same ids', { tags: 'slow' }, async () => {
   const body = JSON.stringify({ worker: 'w', max: 2 });
   const response = await fetch(url, { method: 'POST', headers: { 'content-type': 'application/json' }, body });
   const { jobs } = (await response.json()) as { readonly jobs: readonly Ids[] };
-  const { clusterId, number, resumesAt } = (await third.client().admin.describeTopic('orders')).timelines!.at(-1)!;
-  const fresh = { id: `${number}-0-${resumesAt}`, eventId: `${clusterId}-${number}-0-${resumesAt}` };
+  const { clusterId, number } = (await third.client().admin.describeTopic('orders')).timelines!.at(-1)!;
+  const fresh = { id: `${number}-0-1`, eventId: `${clusterId}-${number}-0-1` };
   expect(jobs).toMatchObject([(await idsOf(eu, 1)).copied, fresh]);
 });

@@ -37,16 +37,8 @@ export class Backups {
   }
 
   async restore({ servers }: Site, inRepository: readonly string[]): Promise<void> {
-    await runCommand(['snapshot', 'restore', '--keep-offsets', this.#file, '-s', servers]);
-    await runCommand([
-      'snapshot',
-      'restore',
-      '--keep-offsets',
-      this.#repository,
-      '-s',
-      servers,
-      ...topicFlags(inRepository),
-    ]);
+    await runCommand(['snapshot', 'restore', this.#file, '-s', servers]);
+    await runCommand(['snapshot', 'restore', this.#repository, '-s', servers, ...topicFlags(inRepository)]);
     if (isSince(this.#release.version, '0.6.0')) await runCommand(['schedule', 'resume-restored', '-s', servers]);
   }
 

@@ -35,7 +35,6 @@ export async function mirror(source: Site, target: Site, topics: readonly string
   }
 }
 
-/** The target has the data of an earlier release, and so is below feature level 17. */
 export async function promote(target: Site, topics: readonly string[]): Promise<void> {
-  await runCommand(['mirror', 'promote', '--to', target.servers, '--keep-offsets', ...topicFlags(topics)]);
+  await runCommand(['mirror', 'promote', '--to', target.servers, ...topicFlags(topics)]);
 }

@@ -2,11 +2,11 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { utf8 } from '../../../src/index.ts';
+import { type Client, utf8 } from '../../../src/index.ts';
 import { BATCH_OVERHEAD_BYTES, crc32cPortable, verifyBatch } from '../../../src/protocol/index.ts';
+import { CODES } from '../../../src/server/kafka/wire/errors.ts';
 import { eventually } from '../../support/eventually.ts';
 import { appendUnmarked } from '../../support/tables.ts';
-import { skipOffsets } from '../../support/wide-gap.ts';
 import { coordinates, startNode } from './support/connect.ts';
 import { Member } from './support/member.ts';
 import { batchOf, consumed, fetchFrom, fetchRequest, produce, searchRequest } from './support/requests.ts';
@@ -20,6 +20,15 @@ async function closedStreams() {
   for (const key of keys) await produce(wire, 'chats', batchOf([{ key, value: 'hi' }]));
   for (const key of keys) await client.topic('chats').stream(key).close();
   return { client, wire };
+}
+
+/** Starts a new timeline, as a restore does, but without a backup. */
+async function restoreInPlace({ admin }: Client, topic: string): Promise<void> {
+  const { id } = await admin.describeTopic(topic);
+  const timelines = [{ clusterId: (await admin.cluster()).clusterId!, number: id, firstOffsets: [] }];
+  const mirror = { source: 'elsewhere', clusterId: 'e'.repeat(32), topicId: id, epoch: 1 };
+  await admin.setMirror(topic, mirror, { timelines, again: true });
+  await admin.promoteTopic(topic, { forgetSource: true });
 }
 
 test('the filler of a gap has no record, or for older clients only one below their offset', async () => {
@@ -45,29 +54,16 @@ test('a consumer that ignores fillers waits at the tail, and misses no record wh
   expect(Math.floor((Date.now() - startMs) / 1_000)).toBe(6);
 });
 
-test('a consumer of lost records gets every new one, without a reset of its offset', async () => {
+test('the node warns of a consumer that reads beyond the tail of a restored topic', async () => {
   const { client, connect, log } = await startNode();
   const wire = await connect();
   await produce(wire, 'orders', batchOf([{ value: 'kept' }]));
-  await skipOffsets(client, 'orders');
-  await fetchFrom(wire, 'orders', 1);
+  await restoreInPlace(client, 'orders');
+  for (const from of [-1, 0, 1]) await fetchFrom(wire, 'orders', from);
   expect(log()).not.toContain('has lost');
-  expect(await fetchFrom(wire, 'orders', 3)).toMatchObject({ errorCode: 0, offsets: [] });
-  const { offset } = await client.topic('orders', utf8).append({ value: 'new' });
-  for (const from of [1, 3]) expect(await fetchFrom(wire, 'orders', from)).toMatchObject({ offsets: [offset] });
-  expect(await fetchFrom(wire, 'orders', 0)).toMatchObject({ values: ['kept', 'new'] });
-  await fetchFrom(wire, 'orders', 4);
-  expect(log().match(/reads topic orders.*has lost/g)).toHaveLength(1);
-});
-
-test('a consumer at the fork gets every new record after a trim up to the first one', async () => {
-  const { client, connect } = await startNode();
-  const wire = await connect();
-  await produce(wire, 'orders', batchOf([{ value: 'kept' }]));
-  await skipOffsets(client, 'orders');
-  const { offset } = await client.topic('orders', utf8).append({ value: 'new' });
-  await client.admin.trim('orders', offset!);
-  expect(await fetchFrom(wire, 'orders', 1)).toMatchObject({ errorCode: 0, offsets: [offset] });
+  for (const from of [2, 3])
+    expect(await fetchFrom(wire, 'orders', from)).toMatchObject({ errorCode: CODES.OFFSET_OUT_OF_RANGE });
+  expect(log().match(/reads topic \W*orders.*has lost/g)).toHaveLength(1);
 });
 
 test('the node warns of a consumer that resumes below a removed tombstone, but not of a first read', async () => {
@@ -98,7 +94,7 @@ test('a search by time uses the timestamps of the records, also if a restore has
   const append = async (timestamp: number) =>
     (await client.topic('orders', utf8).append({ value: 'v', timestamp })).offset;
   const offsets = [await append(1_000), await append(2_000)];
-  await skipOffsets(client, 'orders');
+  await restoreInPlace(client, 'orders');
   offsets.push(await append(3_000));
   for (const [at, timeMs] of [500, 1_500, 2_500].entries()) {
     const [found] = (await wire.ask('ListOffsets', searchRequest('orders', timeMs))).topics[0].partitions;
@@ -108,7 +104,7 @@ test('a search by time uses the timestamps of the records, also if a restore has
 
 test('a member of the consumer protocol commits after a restore has raised the fencing tokens', async () => {
   const { client, connect } = await startNode();
-  await skipOffsets(client, 'orders');
+  await restoreInPlace(client, 'orders');
   const wire = await connect();
   await coordinates(wire, 'billing');
   const member = await new Member(wire, 'ann').settle();

@@ -293,7 +293,7 @@ test('a mirror carries the position, and its copy refuses Kafka producers until 
   });
   mirror.process.kill('SIGTERM');
   await mirror.finished();
-  await logdriveOk(['mirror', 'promote', '--to', to.url, '--keep-offsets']);
+  await logdriveOk(['mirror', 'promote', '--to', to.url]);
   expect(await committed(to.wire, ODD_NAME, 'orders')).toMatchObject({ committedOffset: 2 });
   expect(await to.admin.describeGroup(ODD_NAME)).toMatchObject({ expiresAfterMs: 7 * 24 * 3_600_000 });
   expect(await produce(to.wire, 'orders', batchOf(['d']))).toMatchObject({ baseOffset: 3 });

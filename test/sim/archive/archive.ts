@@ -290,7 +290,6 @@ export class Archive {
       topicId: topic.id,
       partition,
       committed: this.#oracle.of(groupId),
-      gaps: view().gapsOf(topic.name, partition),
       localOffset: view().groups.get(groupId)?.replicas.get(node)?.observed.log.firstOffset ?? 0,
       count,
     };

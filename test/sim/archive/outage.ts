@@ -25,7 +25,7 @@ export async function problemWithoutStore(target: OutageTarget): Promise<string 
   const start = { kind: 'offset', offset: localOffset } as const;
   const term = termBefore(localOffset);
   const token = { topicId, partition, offset: localOffset - 1, term };
-  const evicted = target.gaps.positionAfter(target.gaps.rankAt(committed.logStart) + 1);
+  const evicted = committed.logStart + 1;
   try {
     const lineage = (await api.read({ ...request, start })).lineage!;
     const cursorOf = (term: number): string =>

@@ -1,10 +1,8 @@
 /** Reads archived topics through single nodes, and compares each result with what is committed. */
-
 import type { BrokerApi } from '../../../src/api/index.ts';
 import { decodeRecords, LogError } from '../../../src/protocol/index.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import { failure } from '../clients/client-world.ts';
-import type { Gaps } from '../gaps/gaps.ts';
 import { Violation } from '../invariants/view.ts';
 import type { Committed } from './oracle.ts';
 
@@ -17,7 +15,6 @@ export interface ReadTarget {
   readonly topicId: number;
   readonly partition: number;
   readonly committed: Committed;
-  readonly gaps: Gaps;
   /** The first offset on the disk of the node, or 0 if it has no replica. */
   readonly localOffset: number;
   count(effect: string): void;
@@ -50,7 +47,7 @@ export async function readThrough(target: ReadTarget): Promise<number | undefine
  * @returns the next offset, which is `offset` if the node has served nothing.
  */
 async function read(target: ReadTarget, offset: number, bytesMax: number, timeMs?: number): Promise<number> {
-  const { api, where, topicId, partition, committed, gaps, localOffset, count } = target;
+  const { api, where, topicId, partition, committed, localOffset, count } = target;
   const start =
     timeMs === undefined
       ? ({ kind: 'offset', offset } as const)
@@ -72,7 +69,7 @@ async function read(target: ReadTarget, offset: number, bytesMax: number, timeMs
     throw new Violation(`${what} begins at ${fromOffset}`);
   const records = batches.flatMap((batch) => decodeRecords(batch));
   const values = new Map(records.map((record) => [record.offset, TEXT.decode(record.value)]));
-  for (const at of gaps.offsetsIn([{ first: fromOffset, last: nextOffset - 1 }]))
+  for (let at = fromOffset; at < nextOffset; at += 1)
     if (values.get(at) !== committed.records.get(at)?.value) throw new Violation(`${what} has another record at ${at}`);
   if (fromOffset < localOffset) count('archive cold read');
   return nextOffset;

@@ -1,5 +1,4 @@
 /** What simulated clients share: process, client library, randomness, and the history for the history checker. */
-
 import { createHash } from 'node:crypto';
 import { type Client, createClient } from '../../../src/client/client.ts';
 import type { Platform } from '../../../src/client/connection/platform.ts';
@@ -7,7 +6,6 @@ import { crc32cPortable, LogError } from '../../../src/protocol/index.ts';
 import { RESTORE_CLIENT_ID } from '../../../src/protocol/restores.ts';
 import type { Answer, Recorder } from '../../../src/tools/crash-lab/history/index.ts';
 import { Prng } from '../../raft/support/prng.ts';
-import type { View } from '../invariants/view.ts';
 import type { SimCluster } from '../world/cluster.ts';
 import type { SimProcess } from '../world/process.ts';
 
@@ -20,7 +18,6 @@ export interface SimTopic {
 
 export interface ClientWorld {
   readonly cluster: SimCluster;
-  readonly view: View;
   readonly recorder: Recorder;
   /** In a run on slow disks, how long a request may take. */
   readonly slowRequestMs?: number | undefined;

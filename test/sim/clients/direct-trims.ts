@@ -30,15 +30,13 @@ export function trimDirectly(context: InProcess, paceMs: number, mayTrim: (group
 }
 
 function trimTwice(context: InProcess, name: string, replica: LocalReplica): void {
-  const { reads } = replica.partition;
-  const gaps = context.world.view.gapsOf(name, 0);
-  const earliest = gaps.rankAt(reads.earliest);
-  const span = gaps.rankAt(reads.tail) - earliest - LEFT_MIN;
+  const { earliest, tail } = replica.partition.reads;
+  const span = tail - earliest - LEFT_MIN;
   if (span < 2) return;
   const high = earliest + 2 + context.random.below(span - 1);
   const low = earliest + 1 + context.random.below(high - earliest - 1);
   inProcessOf(replica, () => {
-    for (const before of [gaps.positionAfter(high), gaps.positionAfter(low)]) {
+    for (const before of [high, low]) {
       call(context, replica, { kind: 'trim', client: 'direct-trims', partition: name, before }, async () => {
         await replica.broker.api.run('trim', { topic: name, partition: 0, before });
         count(context, 'trims crossed');

@@ -92,8 +92,7 @@ function read(
   level: 'any' | 'linearizable' | 'lease',
 ): void {
   const { random } = context;
-  const gaps = context.world.view.gapsOf(name, 0);
-  const offset = gaps.positionIn(0, replica.partition.reads.tail, (count) => count - random.below(10));
+  const offset = Math.max(0, replica.partition.reads.tail - random.below(10));
   const start = { kind: 'offset', offset } as const;
   const request = { topic: { name }, partition: 0, start, bytesMax: READ_BYTES, waitMs: 0, level } as const;
   inProcessOf(replica, () => {

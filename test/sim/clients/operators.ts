@@ -32,8 +32,7 @@ async function doOnce(it: SimClient, topic: string, operation: Operation): Promi
       await admin.transferLeader(topic, 0, random.pick([...world.cluster.nodes.keys()]));
     } else {
       const { earliest, offset: tail } = await it.sdk.topic(topic).tail();
-      const gaps = world.view.gapsOf(topic, 0);
-      const before = gaps.positionIn(earliest, tail, (count) => random.below(Math.max(1, count - 20)));
+      const before = earliest + random.below(Math.max(1, tail - earliest - 20));
       op = world.recorder.begin({ kind: 'trim', client: it.name, partition: topic, before });
       await admin.trim(topic, before);
       world.recorder.end(op, { kind: 'done' });

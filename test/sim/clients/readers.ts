@@ -111,7 +111,7 @@ export async function readAnywhere(it: SimClient, name: string, paceMs: number):
       }
       continue;
     }
-    const offset = world.view.gapsOf(name, 0).positionIn(0, highest, (count) => random.below(count + 2));
+    const offset = random.below(highest + 2);
     const from = random.chance(0.2) ? ('earliest' as const) : { offset };
     const asked = from === 'earliest' ? from : offset;
     const level = random.pick(seen === undefined ? LEVELS : ([...LEVELS, 'atLeast'] as const));

@@ -63,8 +63,7 @@ export async function useGroup(
 async function isHandled(it: SimClient, oracle: GroupOracle): Promise<boolean> {
   for (let partition = 0; partition < PARTITIONS[1]; partition += 1) {
     const tail = await it.sdk.topic(TOPIC).tail(partition).catch(failure);
-    const gaps = it.world.view.gapsOf(TOPIC, partition);
-    if (!('offset' in tail) || oracle.endOf(partition) < gaps.rankAt(tail.offset ?? 0)) return false;
+    if (!('offset' in tail) || oracle.endOf(partition) < (tail.offset ?? 0)) return false;
   }
   return true;
 }

@@ -1,6 +1,6 @@
 /**
  * Compares what the consumers of a group do with what its coordinator has applied. The topic keeps all its records, so
- * each of them has to be handled. The oracle counts them by their ranks (gaps.ts).
+ * offsets are dense and each of them has to be handled.
  *
  * - No record is skipped: every record below a saved position was handled by a consumer of the group.
  * - A consumer begins at a position that the group had while it owned the partition, or goes on where it was before it
@@ -9,10 +9,8 @@
  *   only after a lost session, a kill or a takeover.
  * - Of two consumers with the same instance, the one that was started last stays (instance-oracle.ts).
  */
-
 import { decodeCommand } from '../../../src/features/groups/machine/commands.ts';
 import type { GroupPartition } from '../../../src/features/groups/machine/types.ts';
-import { Gaps } from '../gaps/gaps.ts';
 import { type Invariant, Violation } from '../invariants/view.ts';
 import { type CoordinatorStep, rowsOf } from '../world/observer.ts';
 import { InstanceOracle, type Time } from './instance-oracle.ts';
@@ -31,7 +29,6 @@ interface Tenure {
 
 export class GroupOracle {
   readonly #group: string;
-  readonly #gapsOf: (partition: number) => Gaps;
   /** The last command that a replica has applied. */
   #applied = { index: 0, at: 0 };
   /** The rows of the group, by partition. */
@@ -54,12 +51,11 @@ export class GroupOracle {
     syncing: (side, fields) => this.#instances.syncing(side, fields),
   };
 
-  constructor(group: string, gapsOf: (partition: number) => Gaps = () => new Gaps()) {
-    this.#gapsOf = gapsOf;
+  constructor(group: string) {
     this.#group = group;
   }
 
-  /** The rank of the first record that no consumer has handled. */
+  /** The first record that no consumer has handled. */
   endOf(partition: number): number {
     return this.#ends.get(partition) ?? 0;
   }
@@ -88,17 +84,16 @@ export class GroupOracle {
     const tenure = this.#tenures.get(`${consumer}/${partition}`);
     if (tenure === undefined) throw new Violation(`${what}, and never got that partition`);
     if (tenure.isReleased) throw new Violation(`${what}, which it has released`);
-    const rank = this.#gapsOf(partition).rankOf(offset);
     const starts = new Set(this.#starts.get(`${consumer}/${partition}`));
     if (tenure.resumeAt !== undefined) starts.add(tenure.resumeAt);
-    if (tenure.next === undefined ? !starts.has(rank) : tenure.next !== rank) {
+    if (tenure.next === undefined ? !starts.has(offset) : tenure.next !== offset) {
       throw new Violation(`${what}, due is ${tenure.next ?? [...starts].join(' or ')}`);
     }
-    tenure.next = rank + 1;
+    tenure.next = offset + 1;
     const end = this.endOf(partition);
     this.counts.handled += 1;
-    if (rank < end) this.counts.again += 1;
-    this.#ends.set(partition, Math.max(end, rank + 1));
+    if (offset < end) this.counts.again += 1;
+    this.#ends.set(partition, Math.max(end, offset + 1));
   }
 
   /** A save failed; the next one will have everything. */
@@ -134,7 +129,7 @@ export class GroupOracle {
       const old = before.partitions.get(key);
       if (!this.#isOwn(key) || old === row || row.topicId === this.sideTopicId) continue;
       const partition = Number(key.slice(key.lastIndexOf('/') + 1));
-      const next = this.#gapsOf(partition).rankAt(row.position?.next ?? 0);
+      const next = row.position?.next ?? 0;
       if (next > this.endOf(partition)) {
         throw new Violation(`group ${id}: position ${next} of partition ${partition} skips ${this.endOf(partition)}`);
       }
@@ -169,7 +164,7 @@ export class GroupOracle {
 
   #expectSaved(consumer: string, partition: number, { position }: GroupPartition): void {
     const { next = 0, isLost = true } = this.#tenures.get(`${consumer}/${partition}`) ?? {};
-    const saved = this.#gapsOf(partition).rankAt(position?.next ?? 0);
+    const saved = position?.next ?? 0;
     if (isLost || this.#unsaved.has(consumer) || next <= saved) return;
     throw new Violation(`${consumer} gives partition ${partition} up at ${next}, and has saved ${saved}`);
   }

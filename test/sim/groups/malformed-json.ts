@@ -86,7 +86,7 @@ class ParkingOracle {
   readonly invariants: readonly Invariant[];
   copies = 0;
   readonly #fail: (problem: string) => void;
-  /** The committed records, by partition. */
+  /** The committed records, by partition and offset. */
   readonly #records: (LoggedRecord & { isDone: boolean })[][] = Array.from({ length: PARTITIONS }, () => []);
 
   constructor({ logged, view, fail }: WorkloadContext) {
@@ -108,10 +108,10 @@ class ParkingOracle {
 
   handled(partition: number, offset: number): void {
     const records = this.#records[partition]!;
-    const passed = records.find((one) => one.offset <= offset && one.value.startsWith(GARBLED) && !one.isDone);
+    const passed = records.slice(0, offset + 1).find(({ value, isDone }) => value.startsWith(GARBLED) && !isDone);
     if (passed !== undefined)
       this.#fail(`a consumer got ${TOPIC}/${partition} at ${offset}, but ${passed.offset} has no committed copy`);
-    records.find((one) => one.offset === offset)!.isDone = true;
+    records[offset]!.isDone = true;
   }
 
   /** Names a record that was neither handled nor parked. */
@@ -124,8 +124,7 @@ class ParkingOracle {
     const header = headers.find((each) => each.key === 'logdrive-parked');
     const origin = header === undefined ? '{}' : Buffer.from(header.value).toString();
     const { topic, group, partition, offset } = JSON.parse(origin);
-    const records = topic === TOPIC && group === GROUP ? this.#records[partition] : undefined;
-    const record = records?.find((one) => one.offset === offset);
+    const record = topic === TOPIC && group === GROUP ? this.#records[partition]?.[offset] : undefined;
     if (record?.value !== value || record.key !== key || !value.startsWith(GARBLED))
       this.#fail(`the parked record "${value}" is not a copy of an undecodable record at ${origin}`);
     else record.isDone = true;

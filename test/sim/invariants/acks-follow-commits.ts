@@ -3,7 +3,6 @@
  * old. Checked when the ack is sent: clients would notice an early ack only if the batch is lost later.
  * A fence is acknowledged only when it is committed and the batch that it keeps out is not.
  */
-import { sequencesIn } from '../../../src/protocol/copied-batch.ts';
 import { type Invariant, Violation } from './view.ts';
 
 export function acksFollowCommits(): Invariant {
@@ -13,7 +12,7 @@ export function acksFollowCommits(): Invariant {
     applied({ id }, { producer, recordCount }) {
       if (producer === undefined) return;
       const key = `${id}/${producer.id}/${producer.epoch}`;
-      applied.set(key, Math.max(applied.get(key) ?? 0, producer.sequence + sequencesIn(recordCount)));
+      applied.set(key, Math.max(applied.get(key) ?? 0, producer.sequence + recordCount));
     },
     answered({ id, commit }, { producer, recordCount, isFence, outcome }) {
       if (outcome.kind !== 'appended') return;

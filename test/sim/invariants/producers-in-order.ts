@@ -3,7 +3,6 @@
  * epoch. Checked when an entry is applied for the first time, so records that are trimmed before they are read are
  * checked too. A control entry may skip the sequence numbers of jobs whose names were taken.
  */
-import { sequencesIn } from '../../../src/protocol/copied-batch.ts';
 import { type Invariant, Violation } from './view.ts';
 
 const KAFKA_PREFIX = Buffer.from('kafka').toString('hex');
@@ -28,7 +27,7 @@ export function producersInOrder(): Invariant {
       // A Kafka producer may begin with any number. kafka-oracle.ts checks that it begins with its first record.
       const first = producer.id.startsWith(KAFKA_PREFIX) ? sequence : 0;
       const due = before === undefined ? first : epoch > before.epoch ? 0 : before.nextSequence;
-      streams.set(key, { epoch, nextSequence: sequence + sequencesIn(recordCount) });
+      streams.set(key, { epoch, nextSequence: sequence + recordCount });
       const what = `group ${id}: entry ${index} is sequence ${sequence} of epoch ${epoch}`;
       if (before !== undefined && epoch < before.epoch) throw new Violation(`${what}, and ${before.epoch} has begun`);
       const skips = kind === 'control' && sequence > due;

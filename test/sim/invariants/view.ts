@@ -3,21 +3,17 @@
  * events of the observer (test/sim/world/observer.ts) update it.
  */
 
-import { jobSourceOf } from '../../../src/features/queues/jobs/job-ids.ts';
 import { CATALOG_GROUP, Catalog } from '../../../src/machines/catalog/catalog.ts';
 import type { CompactionRun } from '../../../src/partition/compactor.ts';
 import type { CompactionOutcome, ReadIndexOutcome } from '../../../src/partition/index.ts';
 import type { Partition } from '../../../src/partition/partition.ts';
 import { PartitionState } from '../../../src/partition/state/partition-state.ts';
 import type { ProducerTable } from '../../../src/partition/state/producer-table.ts';
-import { jobIdOf } from '../../../src/protocol/index.ts';
-import { lostRangesOf } from '../../../src/protocol/lost-offsets.ts';
 import type { InstallSnapshot, Membership, Message } from '../../../src/raft/index.ts';
 import type { RaftState } from '../../../src/raft/state.ts';
 import type { ChainSum, EntryHeader, HardState, LogEntry, Snapshot } from '../../../storage/index.ts';
 import { sameChain } from '../../../storage/index.ts';
 import { atOnce, encodeState } from '../../partition/support/state-bytes.ts';
-import { Gaps } from '../gaps/gaps.ts';
 import type { AnsweredAppend, CoordinatorStep, Observed, ObserverEvents, QueueStep } from '../world/observer.ts';
 
 export interface ReplicaView {
@@ -63,10 +59,12 @@ export interface GroupView {
   commitTerm: number;
   /** The term of each committed entry. */
   readonly committedTerms: Map<number, number>;
-  gaps(): Gaps;
 }
 
-export { Violation } from './violation.ts';
+/** A broken safety promise. It ends the run. */
+export class Violation extends Error {
+  override readonly name = 'Violation';
+}
 
 /** One rule. Its methods are called after the view was updated, and throw a Violation. */
 export interface Invariant {
@@ -183,7 +181,6 @@ export class View implements ObserverEvents {
   readonly #everForged = new Set<string>();
   readonly forgeries: { taken: number; rebuilt: number } = { taken: 0, rebuilt: 0 };
   onForgedEntry: (node: string) => void = () => undefined;
-  mayPropose: (replica: Observed) => boolean = () => true;
   /** Called for each partition that is opened on a node. */
   onPartition: (node: string, partition: Partition) => void = () => undefined;
 
@@ -202,14 +199,6 @@ export class View implements ObserverEvents {
       this.#decoded = { state, index: state.appliedIndex, catalog };
     }
     return this.#decoded.catalog;
-  }
-
-  gapsOf(topic: string, partition: number): Gaps {
-    return new Gaps(lostRangesOf(this.catalog.topic(topic), partition));
-  }
-
-  jobIdAt(topic: string, partition: number, offset: number): string {
-    return jobIdOf({ offset, headers: [] }, jobSourceOf(this.catalog.topic(topic)!, partition));
   }
 
   /** The machine was removed with everything that was durable on it. */
@@ -486,9 +475,7 @@ export class View implements ObserverEvents {
   #group(id: number): GroupView {
     let group = this.groups.get(id);
     if (group === undefined) {
-      const gaps = (): Gaps => new Gaps(this.catalog.lostRangesOf(id));
-      const committed = { commit: 0, commitTerm: 0, committedTerms: new Map() };
-      group = { id, replicas: new Map(), damaged: new Set(), ...committed, gaps };
+      group = { id, replicas: new Map(), damaged: new Set(), commit: 0, commitTerm: 0, committedTerms: new Map() };
       if (!this.#deleted.has(id)) this.groups.set(id, group);
     }
     return group;

@@ -7,10 +7,8 @@
  * - A position is deleted only while the group has no stored member, and an acknowledged deletion is in the log.
  * - A fault never causes an error after which a client gives up, or moves.
  */
-
 import { decodeCommand } from '../../../src/features/groups/machine/commands.ts';
 import { CODES } from '../../../src/server/kafka/wire/errors.ts';
-import type { Gaps } from '../gaps/gaps.ts';
 import { followCommitted } from '../invariants/logged-records.ts';
 import { type Invariant, Violation } from '../invariants/view.ts';
 import type { WorkloadContext } from '../workloads/workload.ts';
@@ -55,9 +53,7 @@ export class KafkaOracle {
   }
 
   get isConsumed(): boolean {
-    return this.#partitions.every(
-      ({ log }, partition) => this.#gapsOf(partition).countBelow(this.positionOf(partition)) === log.length,
-    );
+    return this.#partitions.every(({ log }, partition) => this.positionOf(partition) === log.length);
   }
 
   positionOf(partition: number): number {
@@ -74,21 +70,15 @@ export class KafkaOracle {
   }
 
   onSeen(partition: number, offset: number, values: readonly string[]): void {
-    const rank = this.#gapsOf(partition).rankOf(offset);
-    const stored = this.#partitions[partition]!.log.slice(rank, rank + values.length);
+    const stored = this.#partitions[partition]!.log.slice(offset, offset + values.length);
     must(`${stored}` === `${values}`, `a client has "${values}" at offset ${offset}, and the log "${stored}"`);
   }
 
-  /** @param position Where the fetch began. The batch that skips a gap can leave a consumer inside it. */
-  onConsumed(partition: number, position: number, offsets: readonly number[], values: readonly string[]): void {
+  onConsumed(partition: number, offset: number, values: readonly string[]): void {
     const state = this.#partitions[partition]!;
-    const gaps = this.#gapsOf(partition);
-    const rank = gaps.countBelow(position);
-    const due = values.map((_, at) => gaps.offsetOf(rank + at));
-    must(`${offsets}` === `${due}`, `a fetch from ${position} has the offsets ${offsets}`);
-    this.onSeen(partition, gaps.offsetOf(rank), values);
-    must(rank <= state.consumed, `the group skipped from record ${state.consumed} to record ${rank}`);
-    state.consumed = Math.max(state.consumed, rank + values.length);
+    this.onSeen(partition, offset, values);
+    must(offset <= state.consumed, `the group skipped from ${state.consumed} to ${offset}`);
+    state.consumed = Math.max(state.consumed, offset + values.length);
   }
 
   onEmptyFetch(node: string, partition: number, offset: number, reportedTail: number | undefined): void {
@@ -133,10 +123,6 @@ export class KafkaOracle {
       must(at > 0, `the acknowledged deletion in partition ${partition} is not in the log`);
       state.acked = Math.max(state.acked, at);
     };
-  }
-
-  #gapsOf(partition: number): Gaps {
-    return this.#view().gapsOf(TOPIC, partition);
   }
 
   #onRecord(partition: number, value: string): void {

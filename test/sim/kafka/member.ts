@@ -82,8 +82,8 @@ export class Member {
     oracle.expectRetriable('Fetch', errorCode);
     this.#leaders.set(partition, errorCode === CODES.NONE ? leader : undefined);
     if (errorCode !== CODES.NONE) return;
-    const { offsets, values, next } = consumed(records, offset);
-    oracle.onConsumed(partition, offset, offsets, values);
+    const { values, next } = consumed(records, offset);
+    oracle.onConsumed(partition, offset, values);
     owned!.set(partition, next);
     const request = this.#commitOf(this.#claim, partition, next);
     if (next === oracle.positionOf(partition) || (await this.#ask('OffsetCommit', request)) === undefined) return;

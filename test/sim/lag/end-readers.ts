@@ -95,13 +95,11 @@ export class EndReaders {
   }
 
   async #readToTail(client: Client, { node, atMs, ackedEnd, isLagging }: Call): Promise<void> {
-    const { random, world } = this.#it;
-    const gaps = world.view.gapsOf(this.#topic.name, 0);
-    let next = gaps.offsetOf(Math.max(0, gaps.rankAt(ackedEnd) - 1 - random.below(READ_BACK_MAX)));
+    let next = Math.max(0, ackedEnd - 1 - this.#it.random.below(READ_BACK_MAX));
     const isGone = (): boolean => this.#isGone(node);
     const { subscription, close } = this.#subscribe(client, { from: { offset: next }, to: 'tail' }, isGone);
     const readAll = async (): Promise<boolean> => {
-      for await (const { offset } of subscription) if (offset === next) next = gaps.offsetOf(gaps.rankOf(offset) + 1);
+      for await (const { offset } of subscription) if (offset === next) next += 1;
       return !isGone();
     };
     const hasEnded = await orUndefined(readAll());

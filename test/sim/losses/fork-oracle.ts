@@ -1,19 +1,16 @@
 /**
- * The oracle of runs with forks: no position names two things. A position is an offset (offsets.ts), a cursor, the
- * end of a copy or a job id. Fencing tokens increase (forks.ts). The exemptions are the limits in docs/cursors.md and
- * docs/troubleshooting.md:
+ * The oracle of runs with forks: no position names two things. A position is a cursor, the end of a copy or a job id.
+ * Fencing tokens increase (forks.ts). The exemptions are the limits in docs/cursors.md and docs/troubleshooting.md:
  *
  * - A cursor may miss a fork without a timeline in another log, or once exactly the records before it are trimmed.
  * - A cursor or copy may miss a rollback if wrong clocks let the log reuse its term.
  * - Job ids may repeat after a fork without a timeline. Fencing tokens may go back after a rollback or with wrong
  *   clocks.
  */
-
 import type { BrokerApi } from '../../../src/api/index.ts';
 import { LogError, type SeenLog, seenIn } from '../../../src/protocol/index.ts';
 import { Violation } from '../invariants/view.ts';
 import type { SimCluster } from '../world/cluster.ts';
-import { Offsets } from './offsets.ts';
 import type { Contents, Place } from './records.ts';
 import type { World } from './world.ts';
 
@@ -34,19 +31,19 @@ interface Cursor {
 /** What a partition should hold, and the cursors that it has issued. */
 export class PartitionHistory {
   readonly place: Place;
-  readonly offsets: Offsets;
+  /** The value at each offset, including those that were trimmed or compacted. */
+  readonly values: string[] = [];
   readonly #world: World;
   readonly #cursors: Cursor[] = [];
 
   constructor(world: World, place: Place) {
     this.#world = world;
     this.place = place;
-    this.offsets = new Offsets(`${place.name}/${place.partition}`);
   }
 
   /** Gives up the records from `tail` on. */
   forked(tail: number, hasTimeline: boolean): void {
-    this.offsets.forked(tail, hasTimeline);
+    this.values.length = Math.min(this.values.length, tail);
     for (const cursor of this.#cursors.filter(({ offset }) => offset > tail)) {
       cursor.fork = Math.min(cursor.fork ?? tail, tail);
       if (!hasTimeline) cursor.needsTerms = true;
@@ -56,18 +53,16 @@ export class PartitionHistory {
   expectRecords({ earliest, tail, values }: Contents, where: string): void {
     const { name, partition } = this.place;
     const what = `${name}/${partition} in ${where}`;
-    if (tail !== this.offsets.tail) throw new Violation(`${what} ends at ${tail}, not at ${this.offsets.tail}`);
-    for (const offset of new Set([...values.keys(), ...this.offsets.values.keys()])) {
-      if (offset < earliest) continue;
-      const found = values.get(offset);
-      const expected = this.offsets.values.get(offset);
+    if (tail !== this.values.length) throw new Violation(`${what} ends at ${tail}, not at ${this.values.length}`);
+    for (let offset = earliest; offset < tail; offset += 1) {
+      const [found, expected] = [values.get(offset), this.values[offset]];
       const isCompacted = found === undefined && expected === HEARTBEAT && this.#world.plan.has('compaction');
       if (found !== expected && !isCompacted) throw new Violation(`${what} has ${found} at ${offset}, not ${expected}`);
     }
   }
 
   async saveCursor(): Promise<void> {
-    const offset = this.offsets.tail;
+    const offset = this.values.length;
     const result = await this.#world.ask('a cursor', (api) => this.#read(api, { offset, seen: undefined }));
     this.#cursors.push({ offset, seen: seenIn(result), elections: this.#world.elections.length });
   }
@@ -80,18 +75,16 @@ export class PartitionHistory {
       const lacksTerms = copy !== undefined || offset === earliest;
       if (offset < earliest || (needsTerms && lacksTerms)) continue;
       if (needsTerms && world.hasReusedTerm(this.place.partition + 1, seen?.term ?? 0, elections)) continue;
-      // After a loss with a timeline, the offset alone shows the fork.
-      const isBare = needsTerms !== true && world.plan.random.chance(0.3);
       const verdict = await world.ask(
         'a verdict',
-        (api) => this.#read(api, { offset, seen: isBare ? undefined : seen }).then(() => 'continues', refusalOf),
+        (api) => this.#read(api, cursor).then(() => 'continues', refusalOf),
         copy,
       );
       const expected = fork === undefined ? 'continues' : `forks at ${fork}`;
       // A trim has removed the terms that would locate this fork.
       const isVague = fork !== undefined && fork < earliest && verdict.startsWith('forks');
       if (verdict !== expected && !isVague) {
-        const what = `the ${isBare ? 'offset' : 'cursor'} at ${this.place.name}/${this.place.partition}@${offset}`;
+        const what = `the cursor at ${this.place.name}/${this.place.partition}@${offset}`;
         throw new Violation(`${what} ${verdict}${copy ? ' in a copy' : ''}, but the log ${expected}`);
       }
       world.count(fork === undefined ? 'cursor continued' : lacksTerms ? 'cursor forked by timeline' : 'cursor forked');

@@ -1,7 +1,6 @@
 /**
  * Alternates work with forks: damaged log ends, a rollback of all volumes, or a loss in the catalog. After a fork, the
- * log often gets as many records as it has lost, and ends with an equal record. fork-oracle.ts judges all
- * positions.
+ * log is often refilled to its former tail and ends with an equal record. fork-oracle.ts judges all positions.
  */
 import { CATALOG_GROUP } from '../../../src/machines/index.ts';
 import { orUndefined, type SimClient } from '../clients/client-world.ts';
@@ -44,8 +43,8 @@ export class Forks {
   #token = 0;
   readonly #copy: Copy | undefined;
   readonly #jobMirror: JobMirror | undefined;
-  /** The tails and the numbers of records before the last fork. */
-  #former: readonly { readonly tail: number; readonly records: number }[] = [];
+  /** The tails before the last fork. */
+  #formerTails: readonly number[] = [];
   /** The last fork has started a timeline in the topic. */
   #hasNewTimeline = false;
   #isAttending = false;
@@ -101,11 +100,11 @@ export class Forks {
   async #work(): Promise<void> {
     const { plan } = this.#world;
     const { random } = plan;
-    const hasLost = this.#histories.some(({ offsets }, at) => offsets.tail < (this.#former[at]?.tail ?? 0));
+    const hasLost = this.#histories.some(({ values }, at) => values.length < (this.#formerTails[at] ?? 0));
     this.#disturb();
     if (plan.has('moves') && random.chance(0.7))
       await this.#records.move(random.pick([random.pick(this.#places), this.#places.at(-1)!]));
-    for (const [at, history] of this.#histories.entries()) await this.#fill(history, this.#former[at]?.records ?? 0);
+    for (const [at, history] of this.#histories.entries()) await this.#fill(history, this.#formerTails[at] ?? 0);
     if (plan.archive !== undefined)
       await archiveRecords(
         this.#world,
@@ -114,11 +113,11 @@ export class Forks {
     await this.#checkLogs();
     await this.#copy?.check(hasLost || this.#hasNewTimeline);
     if (plan.has('trims') && random.chance(0.6)) {
-      for (const [at, history] of this.#histories.entries()) await this.#trim(history, this.#former[at]?.tail ?? 0);
+      for (const [at, history] of this.#histories.entries()) await this.#trim(history, this.#formerTails[at] ?? 0);
       await this.#checkLogs();
       await this.#copy?.check(false);
     }
-    this.#former = [];
+    this.#formerTails = [];
     this.#hasNewTimeline = false;
     for (const history of this.#histories) await history.saveCursor();
     await this.#jobs?.work();
@@ -132,25 +131,25 @@ export class Forks {
     return [...this.#histories.map(({ place }) => place), ...(this.#jobs === undefined ? [] : [JOBS])];
   }
 
-  async #fill(history: PartitionHistory, former: number): Promise<void> {
+  async #fill(history: PartitionHistory, formerTail: number): Promise<void> {
     const { random } = this.#world.plan;
-    const { values } = history.offsets;
-    const records = former > values.size && random.chance(0.7) ? former : values.size + 1 + random.below(5);
-    while (values.size < records) await this.#append(history, values.size === records - 1);
+    const { values } = history;
+    const tail = formerTail > values.length && random.chance(0.7) ? formerTail : values.length + 1 + random.below(5);
+    while (values.length < tail) await this.#append(history, values.length === tail - 1);
   }
 
-  async #append({ place, offsets }: PartitionHistory, isHeartbeat: boolean): Promise<void> {
+  async #append({ place, values }: PartitionHistory, isHeartbeat: boolean): Promise<void> {
     const value = isHeartbeat ? HEARTBEAT : `record${this.#records.count}`;
     const offset = await this.#records.append(place, value, this.#world.plan.has('compaction'));
-    if (offset > offsets.tail) this.#world.count('gap after a loss');
-    offsets.appended(offset, value);
+    if (offset !== values.length) throw new Violation(`${value} has offset ${offset}, not ${values.length}`);
+    values.push(value);
   }
 
   /** Trims exactly to the former tail if possible. The snapshot ends a segment there, so the terms go too. */
   async #trim(history: PartitionHistory, formerTail: number): Promise<void> {
     const fields = { topic: TOPIC, partition: history.place.partition };
-    const { tail, values } = history.offsets;
-    const before = formerTail === tail ? tail : this.#world.plan.random.pick([...values.keys()]);
+    const { length } = history.values;
+    const before = formerTail === length ? length : this.#world.plan.random.below(length);
     await this.#world.ask('a snapshot', (api) => api.run('takeSnapshot', fields));
     await this.#append(history, false);
     await this.#world.ask('a trim', (api) => api.run('trim', { ...fields, before }));
@@ -248,7 +247,7 @@ export class Forks {
   /** @param forkOf Tells how the log of a place has forked, once it serves again. */
   async #recover(forkOf: (at: number) => Fork): Promise<void> {
     const world = this.#world;
-    this.#former = this.#histories.map(({ offsets }) => ({ tail: offsets.tail, records: offsets.values.size }));
+    this.#formerTails = this.#histories.map(({ values }) => values.length);
     await this.#attended(async () => {
       // This job races with the acceptance.
       const noteJob = await this.#jobs?.enqueue();

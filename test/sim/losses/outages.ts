@@ -2,18 +2,15 @@
  * Alternates appends with outages that destroy the ends of logs, and checks after each one:
  *
  * - A node reports exactly the losses that its witness proves. A sole voter serves only after such a loss is accepted.
- * - A topic keeps a prefix of its records, and all of them if one replica is intact. Later records have a higher term,
- *   and new offsets if the loss was accepted (offsets.ts).
+ * - A topic keeps a prefix of its records, and all of them if one replica is intact. Later records have a higher term.
  * - A new topic gets neither the records nor a witnessed id of a forgotten one, whose files stay.
  */
-
 import type { BrokerApi } from '../../../src/api/index.ts';
 import { CATALOG_GROUP } from '../../../src/machines/index.ts';
 import { crc32cPortable, decodeRecords, encodeRecordBatch, LogError } from '../../../src/protocol/index.ts';
 import { Violation } from '../invariants/view.ts';
 import { Cursors } from './cursors.ts';
 import { type Damage, destroyEnd, tearEnd } from './damage.ts';
-import { Offsets } from './offsets.ts';
 import { Operator } from './operator.ts';
 import type { World } from './world.ts';
 
@@ -21,7 +18,7 @@ interface Topic {
   readonly name: string;
   readonly id: number;
   readonly replicas: readonly string[];
-  readonly offsets: Offsets;
+  values: string[];
   term: number;
   /** The highest term of a lost record. */
   lostTerm: number;
@@ -114,8 +111,7 @@ export class Outages {
     const forgotten = this.#topics.filter(({ name }) => !topics.some((topic) => topic.name === name));
     if (forgotten.length > 0 && !mayLose(CATALOG_GROUP, nodeIds)) throw new Violation(`${forgotten[0]!.name} is lost`);
     this.#topics = this.#topics.filter((topic) => !forgotten.includes(topic));
-    for (const [at, topic] of this.#topics.entries())
-      await this.#checkRecords(topic, mayLose(at + 1, topic.replicas) ? at + 1 : undefined);
+    for (const [at, topic] of this.#topics.entries()) await this.#checkRecords(topic, mayLose(at + 1, topic.replicas));
     await world.until('healthy nodes', async () => {
       for (const id of nodeIds) cluster.node(id).crashIn = undefined;
       await world.sleep(WITNESSED_MS);
@@ -161,27 +157,21 @@ export class Outages {
     }
   }
 
-  /** @param damagedLog The log of the topic, if all its replicas are damaged. */
-  async #checkRecords(topic: Topic, damagedLog?: number): Promise<void> {
-    const { name, replicas, offsets } = topic;
+  async #checkRecords(topic: Topic, mayLose: boolean): Promise<void> {
+    const { name } = topic;
     const where = { topic: { name }, partition: 0, bytesMax: 1024 * 1024, waitMs: 0, level: 'linearizable' } as const;
-    const found: (readonly [offset: number, value: string])[] = [];
-    let tail = 0;
+    const values: string[] = [];
     for (let isAtTail = false; !isAtTail;) {
-      const start = { kind: 'offset', offset: tail } as const;
-      const { batches, nextOffset } = await this.#ask(`a read of ${name}`, (api) => api.read({ ...where, start }));
-      for (const batch of batches)
-        for (const { offset, value } of decodeRecords(batch)) found.push([offset, `${Buffer.from(value)}`]);
-      isAtTail = nextOffset === tail;
-      tail = nextOffset;
+      const start = { kind: 'offset', offset: values.length } as const;
+      const { batches } = await this.#ask(`a read of ${name}`, (api) => api.read({ ...where, start }));
+      for (const batch of batches) for (const { value } of decodeRecords(batch)) values.push(`${Buffer.from(value)}`);
+      isAtTail = batches.length === 0;
     }
     this.checks += 1;
-    if (tail < offsets.tail) topic.lostTerm = topic.term;
-    this.#cursors.forked(name, tail);
-    if (damagedLog !== undefined)
-      offsets.forked(tail, this.#operator.seen.get(`${replicas[0]}/${damagedLog}`)?.state === 'stopped');
-    const expected = [...offsets.values];
-    if (`${found}` !== `${expected}`) throw new Violation(`${name} has [${found}] instead of [${expected}]`);
+    const expected = mayLose ? topic.values.slice(0, values.length) : topic.values;
+    if (`${values}` !== `${expected}`) throw new Violation(`${name} has [${values}] instead of [${expected}]`);
+    if (values.length < topic.values.length) topic.lostTerm = topic.term;
+    topic.values = values;
   }
 
   async #create(): Promise<Topic> {
@@ -196,13 +186,13 @@ export class Outages {
       }),
     );
     if (this.#witnessedIds.has(id)) throw new Violation(`${name} has the id of an earlier topic`);
-    const topic = { name, id, replicas: partitions[0]!.replicas, offsets: new Offsets(name), term: 0, lostTerm: 0 };
-    await this.#checkRecords(topic);
+    const topic = { name, id, replicas: partitions[0]!.replicas, values: [], term: 0, lostTerm: 0 };
+    await this.#checkRecords(topic, false);
     return topic;
   }
 
   async #append(topic: Topic): Promise<void> {
-    const { name, offsets } = topic;
+    const { name, values } = topic;
     this.acked += 1;
     const value = `${name}.${this.acked}`;
     const producer = { id: this.acked.toString(16).padStart(32, 'f'), epoch: this.acked, sequence: 0 };
@@ -210,8 +200,9 @@ export class Outages {
       const batch = encodeRecordBatch([{ value: Buffer.from(value) }], { nowMs: 1, crc32c: crc32cPortable });
       return api.append({ topic: { name }, partition: 0, batch, producer, redirect: false });
     });
-    offsets.appended(baseOffset!, value);
+    if (baseOffset !== values.length) throw new Violation(`${value} has offset ${baseOffset}, not ${values.length}`);
     if (term <= topic.lostTerm) throw new Violation(`${value} has the term of a lost record, which hides the fork`);
+    values.push(value);
     topic.term = term;
   }
 

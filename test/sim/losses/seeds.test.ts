@@ -9,7 +9,6 @@ const EFFECTS = [
   'unproven loss',
   'accepted while stopped',
   'topic forgotten',
-  'gap after a loss',
   'cursor forked by timeline',
   'records only in the archive',
 ];

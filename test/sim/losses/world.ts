@@ -5,7 +5,6 @@ import { LogError } from '../../../src/protocol/index.ts';
 import { Recorder } from '../../../src/tools/crash-lab/history/index.ts';
 import { SimClient } from '../clients/client-world.ts';
 import { lineText } from '../end/describe-cluster.ts';
-import { View } from '../invariants/view.ts';
 import { LivenessFailure, type SimulationOptions } from '../simulation.ts';
 import { type ClusterSettings, SimCluster } from '../world/cluster.ts';
 import { Scheduler } from '../world/scheduler.ts';
@@ -54,9 +53,7 @@ export class World {
 
   newClient(name: string, cluster: SimCluster = this.cluster): SimClient {
     const state = { recorder: new Recorder(), isHealed: false, isOver: false, acked: new Map(), done: this.effects };
-    // Nothing observes these clusters, so their view stays empty.
-    const view = new View([], (error) => this.fail(error));
-    return new SimClient({ cluster, view, ...state }, name, this.plan.random.below(2 ** 31));
+    return new SimClient({ cluster, ...state }, name, this.plan.random.below(2 ** 31));
   }
 
   sleep(ms: number): Promise<void> {

@@ -4,7 +4,7 @@
  * Then an operator starts the others early.
  */
 
-import { JOB_DELAY_MS_MAX } from '../../../src/protocol/index.ts';
+import { JOB_DELAY_MS_MAX, jobIdOf } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { LeaderTime } from '../delayed/leader-time.ts';
@@ -67,6 +67,7 @@ class Errands implements WorkloadRun {
   readonly #oracle: OptionsOracle;
   readonly #follower: LogFollower;
   #scheduler: Scheduler | undefined;
+  #topicId = 0;
 
   constructor(context: WorkloadContext) {
     const { random, view, logged, options, fail } = context;
@@ -95,6 +96,7 @@ class Errands implements WorkloadRun {
       for (const { name } of queues) await admin.describeQueue(TOPIC, name).catch(none);
       await it.sleep(20);
     }
+    this.#topicId = this.#context.view().catalog.topic(TOPIC)!.id;
   };
 
   async run(it: SimClient): Promise<void> {
@@ -213,7 +215,7 @@ class Errands implements WorkloadRun {
   /** Ends the delays of these jobs. @returns a description of the first one. */
   async #wake({ sdk }: SimClient, runs: readonly Run[]): Promise<string | undefined> {
     const wake = ({ job: { partition, offset }, queue }: Run): Promise<unknown> =>
-      sdk.admin.runJob(TOPIC, queue.name, this.#context.view().jobIdAt(TOPIC, partition, offset));
+      sdk.admin.runJob(TOPIC, queue.name, jobIdOf({ offset, headers: [] }, { topicId: this.#topicId, partition }));
     const delayed = runs.filter(({ state, dueMs }) => state === 'waiting' && dueMs > 0);
     await Promise.all(delayed.map((run) => wake(run).catch(none)));
     return runs[0] && `${shown(runs[0])} has not ended`;

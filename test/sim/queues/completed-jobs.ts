@@ -7,6 +7,7 @@
  */
 import type { Admin } from '../../../src/client/admin/admin.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
+import { jobIdOf } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Members, SESSION_MS, type Work } from '../groups/members.ts';
@@ -43,6 +44,7 @@ class Thumbnails implements WorkloadRun {
   readonly #exposed = new Set<number>();
   /** The requests to remove all jobs that may still take effect. */
   #sweeps = 0;
+  #topicId = 0;
 
   constructor(context: WorkloadContext) {
     this.#context = context;
@@ -58,7 +60,7 @@ class Thumbnails implements WorkloadRun {
     const steps = { name: STEPS_TOPIC, streams: true, partitions: it.random.pick([1, 2]) };
     const settings = { history: true, holdMs: SESSION_MS, maxDeliveries: 10_000, deadLetters: false } as const;
     await retry(it, [], async () => {
-      await admin.ensureTopic({ name: TOPIC });
+      this.#topicId = Number((await admin.ensureTopic({ name: TOPIC })).id);
       await admin.ensureTopic(steps);
       await admin.ensureQueue({ topic: TOPIC, name: QUEUE, backoffMs: [10], ...settings });
     });
@@ -110,7 +112,7 @@ class Thumbnails implements WorkloadRun {
   }
 
   #idOf(offset: number): string {
-    return this.#context.view().jobIdAt(TOPIC, 0, offset);
+    return jobIdOf({ offset, headers: [] }, { topicId: this.#topicId, partition: 0 });
   }
 
   async #submit({ sdk }: SimClient, count: number): Promise<void> {

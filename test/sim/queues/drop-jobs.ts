@@ -6,7 +6,7 @@
 import type { DropOptions } from '../../../src/client/admin/admin.ts';
 import { type Job, Reject } from '../../../src/client/queue/job.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { JOB_STATES, type JobState, type QueueInfo, sumOfCounts } from '../../../src/protocol/index.ts';
+import { JOB_STATES, type JobState, jobIdOf, type QueueInfo, sumOfCounts } from '../../../src/protocol/index.ts';
 import { isRefusal, type SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { SESSION_MS } from '../groups/members.ts';
@@ -33,7 +33,10 @@ async function dropJobs(it: SimClient, { fail }: WorkloadContext): Promise<void>
   const { random, sdk, world, process } = it;
   const oracle = new DropOracle(process.scheduler, fail);
   const hasDelays = random.chance(0.5);
-  await retry(it, [], () => sdk.admin.ensureTopic({ name: TOPIC, partitions: PARTITIONS, streams: hasDelays }));
+  let topicId = 0;
+  await retry(it, [], async () => {
+    topicId = Number((await sdk.admin.ensureTopic({ name: TOPIC, partitions: PARTITIONS, streams: hasDelays })).id);
+  });
   await retry(it, [], () => sdk.admin.ensureQueue({ topic: TOPIC, name: QUEUE, ...SETTINGS }));
   const queue = sdk.topic(TOPIC, utf8).queue(QUEUE);
   const failing = random.chance(0.6) ? queue.work((job) => failJob(it, oracle, job), { concurrency: 2 }) : undefined;
@@ -52,7 +55,7 @@ async function dropJobs(it: SimClient, { fail }: WorkloadContext): Promise<void>
       const began = process.scheduler.nowMs;
       const appended = await sdk.topic(TOPIC, utf8).append({ value: 'import', partition }).catch(none);
       if (appended?.offset === undefined) continue;
-      ids.push(world.view.jobIdAt(TOPIC, partition, appended.offset));
+      ids.push(jobIdOf({ offset: appended.offset, headers: [] }, { topicId, partition }));
       oracle.appended(ids.at(-1)!, began);
     }
   };

@@ -50,8 +50,7 @@ async function failJobs(it: SimClient, { fail }: WorkloadContext): Promise<void>
   });
   await settleDelayed(it, async () => {
     const jobs = (await read()) ?? [];
-    const isOver =
-      jobs.length > world.view.gapsOf(TOPIC, 0).countBelow(last) && jobs.every(({ state }) => state === 'dead');
+    const isOver = jobs.length > last && jobs.every(({ state }) => state === 'dead');
     if (!isOver) return 'some jobs are not dead';
     return jobs.map(({ offset, attempts = [] }) => oracle.missing(offset, attempts)).find(Boolean);
   });

@@ -8,8 +8,8 @@
  */
 import { type Job, Reject } from '../../../src/client/queue/job.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { isAck } from '../../../src/features/queues/machine/index.ts';
-import { isFinishedState, LogError } from '../../../src/protocol/index.ts';
+import { isAck, offsetsOf } from '../../../src/features/queues/machine/index.ts';
+import { isFinishedState, jobIdOf, LogError } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { SESSION_MS, type Work } from '../groups/members.ts';
@@ -56,6 +56,7 @@ class Renders implements WorkloadRun {
   readonly #drawn = new Set<number>();
   readonly #quietJobs: string[] = [];
   #logStart = 0;
+  #topicId = 0;
 
   constructor(context: WorkloadContext) {
     this.#context = context;
@@ -72,7 +73,7 @@ class Renders implements WorkloadRun {
       ...(it.random.chance(0.5) && { deadLetters: false as const }),
     };
     await retry(it, [], async () => {
-      await admin.ensureTopic({ name: TOPIC });
+      this.#topicId = Number((await admin.ensureTopic({ name: TOPIC })).id);
       await admin.ensureTopic(steps);
       await admin.ensureQueue({ topic: TOPIC, name: QUEUE, history: true, ...settings });
       await admin.ensureTopic({ name: QUIET_TOPIC });
@@ -164,13 +165,12 @@ class Renders implements WorkloadRun {
     if (before === undefined) return;
     const change = changeOf(step);
     if (change.kind === 'trim') this.#logStart = Math.max(this.#logStart, change.logStart);
-    const gaps = this.#context.view().gapsOf(TOPIC, 0);
-    for (const offset of change.kind === 'trim' ? gaps.offsetsIn([{ first: 0, last: change.logStart - 1 }]) : []) {
+    for (let offset = 0; change.kind === 'trim' && offset < change.logStart; offset += 1) {
       if (!before.isSettled(offset)) this.#failed.add(offset);
     }
     if (change.kind !== 'settle' && change.kind !== 'skip' && change.kind !== 'drop' && change.kind !== 'cancel')
       return;
-    for (const offset of gaps.offsetsIn(change.ranges).filter((each) => !before.isDecided(each))) {
+    for (const offset of offsetsOf(change.ranges).filter((each) => !before.isDecided(each))) {
       if (change.kind === 'settle' && before.find(offset)?.grant !== change.grant) continue;
       if (change.kind !== 'settle' || 'reason' in change.settlement) this.#failed.add(offset);
       else if (isAck(change.settlement)) this.#completedBy.set(offset, change.grant);
@@ -178,7 +178,7 @@ class Renders implements WorkloadRun {
   }
 
   #idOf(offset: number): string {
-    return this.#context.view().jobIdAt(TOPIC, 0, offset);
+    return jobIdOf({ offset, headers: [] }, { topicId: this.#topicId, partition: 0 });
   }
 
   async #submit(it: SimClient): Promise<void> {

@@ -9,10 +9,10 @@
  */
 import { offsetsOf } from '../../../src/features/queues/machine/offset-set.ts';
 import type { Queue } from '../../../src/features/queues/machine/queue.ts';
-import { MARKS } from '../../../src/partition/streams/index-range.ts';
-import { followCommitted, type LoggedRecord, type LoggedRecords } from '../invariants/logged-records.ts';
+import { MARKS, type Mark } from '../../../src/partition/streams/index-range.ts';
+import { followCommitted, type LoggedRecords } from '../invariants/logged-records.ts';
 import { changeOf, firstSteps, isSame } from '../invariants/queue-rules.ts';
-import { type GroupView, type Invariant, Violation } from '../invariants/view.ts';
+import { type Invariant, Violation } from '../invariants/view.ts';
 import type { QueueStep } from '../world/observer.ts';
 
 export interface KeyRules {
@@ -25,7 +25,8 @@ export class KeyOracle {
   readonly #queue: string;
   rules: KeyRules = {};
   /** By group and offset. */
-  readonly #records = new Map<number, Map<number, LoggedRecord>>();
+  readonly #keys = new Map<number, (string | undefined)[]>();
+  readonly #marks = new Map<number, Mark[]>();
   readonly #isNew = firstSteps();
   /** The redriven jobs, by group and offset. */
   readonly #reopened = new Set<string>();
@@ -39,43 +40,50 @@ export class KeyOracle {
   constructor(queue: string, logged: LoggedRecords, isOfTopic: (group: number) => boolean) {
     this.#queue = queue;
     this.invariant = {
-      committed: followCommitted(logged, isOfTopic, (group, record) => {
-        this.#recordsOf(group).set(record.offset, record);
+      committed: followCommitted(logged, isOfTopic, (group, { offset, key, mark }) => {
+        this.#keysOf(group)[offset] = key;
+        this.#marksOf(group)[offset] = mark;
       }),
-      queued: (group, step) => this.#queued(group, step),
+      queued: ({ id }, step) => this.#queued(id, step),
     };
   }
 
   /** Records that wait for one of their key, which was given out and is not settled. */
   behind(group: number, offset: number): readonly number[] {
-    const key = this.rules.order === undefined ? undefined : this.#recordsOf(group).get(offset)?.key;
-    return key === undefined ? [] : this.#offsetsOf(group, key).filter((other) => other > offset);
+    const keys = this.#keysOf(group);
+    const key = this.rules.order === undefined ? undefined : keys[offset];
+    return key === undefined ? [] : keys.flatMap((other, at) => (other === key && at > offset ? [at] : []));
   }
 
-  #recordsOf(group: number): Map<number, LoggedRecord> {
-    return this.#records.getOrInsertComputed(group, () => new Map());
+  #keysOf(group: number): (string | undefined)[] {
+    const keys = this.#keys.get(group) ?? [];
+    this.#keys.set(group, keys);
+    return keys;
   }
 
-  #offsetsOf(group: number, key: string | undefined): readonly number[] {
-    return [...this.#recordsOf(group).values()].filter((record) => record.key === key).map(({ offset }) => offset);
+  #marksOf(group: number): Mark[] {
+    const marks = this.#marks.get(group) ?? [];
+    this.#marks.set(group, marks);
+    return marks;
   }
 
-  #queued({ id: group, gaps }: GroupView, step: QueueStep): void {
+  #queued(group: number, step: QueueStep): void {
     const queue = step.machine.get(this.#queue);
     if (queue === undefined || !this.#isNew(group, step)) return;
     const change = changeOf(step);
     if (change.kind === 'trim') this.#logStarts.set(group, change.logStart);
-    if (change.kind === 'skip' && change.queue === this.#queue) this.#skipped(group, gaps().offsetsIn(change.ranges));
+    if (change.kind === 'skip' && change.queue === this.#queue) this.#skipped(group, offsetsOf(change.ranges));
     for (const at of change.kind === 'reopen' ? offsetsOf(change.ranges) : []) {
       this.#reopened.add(`${group}/${at}`);
       this.#justReopened.add(`${group}/${at}`);
     }
     if (change.kind !== 'take') return;
+    const keys = this.#keysOf(group);
     const before = step.before.get(this.#queue);
     for (const [offset, record] of queue.open) {
-      const key = this.#recordsOf(group).get(offset)?.key;
+      const key = keys[offset];
       if (key === undefined || record.worker === undefined || isSame(before?.find(offset), record)) continue;
-      const others = this.#offsetsOf(group, key).filter((other) => other !== offset);
+      const others = keys.flatMap((other, at) => (other === key && at !== offset ? [at] : []));
       const problem = this.#problemOf(group, queue, offset, others);
       if (problem !== undefined) throw new Violation(`group ${group}: ${offset} with key ${key} is given, ${problem}`);
       for (const at of [offset, ...others]) this.#justReopened.delete(`${group}/${at}`);
@@ -83,12 +91,11 @@ export class KeyOracle {
   }
 
   #skipped(group: number, offsets: readonly number[]): void {
-    const records = this.#recordsOf(group);
+    const [keys, marks] = [this.#keysOf(group), this.#marksOf(group)];
     for (const offset of offsets) {
       if (this.#reopened.has(`${group}/${offset}`) && offset < (this.#logStarts.get(group) ?? 0)) continue;
-      const { key, mark } = records.get(offset) ?? {};
-      const isDeleted = this.#offsetsOf(group, key).some((at) => at > offset && records.get(at)!.mark === MARKS.delete);
-      if (mark !== MARKS.none || isDeleted) continue;
+      const isDeleted = keys.some((key, at) => at > offset && key === keys[offset] && marks[at] === MARKS.delete);
+      if (marks[offset] !== MARKS.none || isDeleted) continue;
       throw new Violation(`group ${group}: ${offset} is skipped, and its stream was not deleted`);
     }
   }

@@ -3,7 +3,7 @@
  * operator has released it, so it completes only through runJob().
  */
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { LogError } from '../../../src/protocol/index.ts';
+import { jobIdOf, LogError } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { SESSION_MS } from '../groups/members.ts';
@@ -31,7 +31,10 @@ export const ON_CALL: Workload = { name: 'on-call', chance: 0.04, create: () => 
 
 async function onCall(it: SimClient): Promise<void> {
   const { random, sdk, world } = it;
-  await retry(it, [], () => sdk.admin.ensureTopic({ name: TOPIC, partitions: PARTITIONS }));
+  let topicId = 0;
+  await retry(it, [], async () => {
+    topicId = Number((await sdk.admin.ensureTopic({ name: TOPIC, partitions: PARTITIONS })).id);
+  });
   await retry(it, [], () =>
     sdk.admin.ensureQueue({ topic: TOPIC, name: QUEUE, holdMs: SESSION_MS, maxDeliveries: 1_000 }),
   );
@@ -47,7 +50,7 @@ async function onCall(it: SimClient): Promise<void> {
       const record = { key: random.pick(KEYS), value: `ticket ${n}`, partition: random.below(PARTITIONS) };
       const offset = (await topic.append(record).catch(none))?.offset;
       if (offset === undefined) continue;
-      const id = world.view.jobIdAt(TOPIC, record.partition, offset);
+      const id = jobIdOf({ offset, headers: [] }, { topicId, partition: record.partition });
       tickets.push({ id, ...record, isReleased: false, isHandled: false, wasSeenCompleted: false });
     }
   };

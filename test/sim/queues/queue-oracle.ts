@@ -8,6 +8,7 @@
  * - In the end each record was settled, by a worker or as a dead letter. The exceptions are those that were trimmed
  *   before.
  */
+import { offsetsOf } from '../../../src/features/queues/machine/offset-set.ts';
 import { changeOf, firstSteps, openIn, type QueueChange } from '../invariants/queue-rules.ts';
 import { type GroupView, type Invariant, Violation } from '../invariants/view.ts';
 import type { QueueStep } from '../world/observer.ts';
@@ -137,7 +138,7 @@ export class QueueOracle {
 
   // What partitions have applied.
 
-  #queued({ id: group, gaps }: GroupView, step: QueueStep): void {
+  #queued({ id: group }: GroupView, step: QueueStep): void {
     const queue = step.machine.get(this.#queue);
     const before = step.before.get(this.#queue);
     const partition = this.#partitionOf(group);
@@ -158,7 +159,7 @@ export class QueueOracle {
       else this.#free(story, old.grant, change);
     }
     if (change.kind === 'skip') {
-      for (const offset of gaps().offsetsIn(change.ranges)) {
+      for (const offset of offsetsOf(change.ranges)) {
         const story = partition.records.get(offset) ?? { grant: 0, dueMs: 0, freed: new Map(), end: undefined };
         partition.records.set(offset, story);
         story.end ??= 'trimmed';

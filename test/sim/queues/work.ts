@@ -103,8 +103,7 @@ async function trim(it: SimClient): Promise<void> {
     const partition = random.below(PARTITIONS);
     const tail = await sdk.topic(JOBS_TOPIC).tail(partition).catch(none);
     if (tail === undefined) continue;
-    const gaps = world.view.gapsOf(JOBS_TOPIC, partition);
-    const before = gaps.positionIn(tail.earliest, tail.offset, (count) => random.below(1 + Math.floor(count / 2)));
+    const before = tail.earliest + random.below(1 + Math.floor((tail.offset - tail.earliest) / 2));
     await sdk.admin.trim(JOBS_TOPIC, before, partition).catch(none);
   }
 }

@@ -1,13 +1,10 @@
 /**
  * The history of each topic as the applications have it: what survived each move, and what the current cluster has
  * committed since. It checks the first part of P26: a copy is a prefix of its source, up to the recovery point.
- * It also checks that an offset never names two records, and that a planned switch keeps the offsets dense.
  */
-
 import { utf8 } from '../../../src/client/records/codec.ts';
 import { MARKS } from '../../../src/partition/streams/index-range.ts';
 import type { SimClient } from '../clients/client-world.ts';
-import type { Gaps } from '../gaps/gaps.ts';
 import { type Committed, type CommittedPartition, EMPTY } from './committed-records.ts';
 import type { Region } from './region.ts';
 import type { World } from './world.ts';
@@ -30,8 +27,6 @@ interface Prefix {
   readonly records: readonly Committed[];
   /** The first offset at which the clusters may differ. */
   readonly fork: number;
-  /** After a switch, the offset that the next record would have had in the source. */
-  readonly next?: number;
 }
 
 interface ReadPartition {
@@ -43,8 +38,6 @@ interface ReadPartition {
 export class Lineage {
   readonly #world: World;
   readonly #prefixes = new Map<string, readonly Prefix[]>();
-  /** The record at each place, including the records that a move has lost. */
-  readonly #named = new Map<string, string>();
   #region: Region;
 
   constructor(world: World, region: Region) {
@@ -55,10 +48,6 @@ export class Lineage {
   /** The records of all partitions, including those that were trimmed or compacted. */
   recordsOf(topic: string): readonly Committed[] {
     return this.partitionsOf(topic).flatMap(({ records }) => records);
-  }
-
-  gapsOf(topic: string, partition: number): Gaps {
-    return this.#region.view.gapsOf(topic, partition);
   }
 
   partitionsOf(topic: string): readonly CommittedPartition[] {
@@ -76,7 +65,6 @@ export class Lineage {
     region: Region,
     topics: readonly TopicRules[],
     recoveryMs: number,
-    isSwitch = false,
   ): Promise<ReadonlyMap<string, readonly Committed[]>> {
     const lost = new Map<string, readonly Committed[]>();
     for (const topic of topics) {
@@ -86,18 +74,9 @@ export class Lineage {
       if (copies.length > sources.length)
         this.#world.anomalies.add('other-settings', `${name} has ${copies.length} partitions, not ${sources.length}`);
       const logs = region.partitionsOf(name);
-      const prefixes = sources.map((source, at): Prefix => {
-        this.#checkOffsets(name, at, source);
-        const gaps = this.gapsOf(name, at);
-        const gap = region.view.gapsOf(name, at).ranges.at(-1);
-        const hasSkipped = gap?.to !== gaps.ranges.at(-1)?.to;
-        if (isSwitch && hasSkipped) this.#world.anomalies.add('needless-gap', `a switch leaves a gap in ${name}/${at}`);
-        const copy = copies[at] ?? { ...EMPTY, records: new Map() };
-        // Nodes may have appended after the gap by now.
-        const tail = hasSkipped && topic.isFedByNodes === true ? startOf(region, name, at) : copy.tail;
-        const prefix = this.#compare(topic, source, { ...copy, tail }, logs[at] ?? EMPTY, recoveryMs);
-        return isSwitch ? { ...prefix, next: gaps.offsetOf(gaps.countBelow(source.tail)) } : prefix;
-      });
+      const prefixes = sources.map((source, at) =>
+        this.#compare(topic, source, copies[at], logs[at] ?? EMPTY, recoveryMs),
+      );
       this.#prefixes.set(name, prefixes);
       lost.set(
         name,
@@ -108,30 +87,15 @@ export class Lineage {
     return lost;
   }
 
-  #checkOffsets(topic: string, partition: number, { records }: CommittedPartition): void {
-    const { anomalies } = this.#world;
-    for (const { offset, key, value } of records) {
-      const place = `${topic}/${partition}@${offset}`;
-      const record = JSON.stringify({ key, value });
-      const earlier = this.#named.getOrInsert(place, record);
-      if (earlier !== record)
-        anomalies.add('reused-offset', `${place} names both ${earlier.slice(0, 100)} and ${record.slice(0, 100)}`);
-    }
-    const { fork = 0, next } = this.#prefixes.get(topic)?.[partition] ?? {};
-    const first = records.find(({ offset }) => offset >= fork)?.offset ?? next;
-    if (next !== undefined && first !== next)
-      anomalies.add('needless-gap', `${topic}/${partition} continues at ${first} after a switch, not at ${next}`);
-  }
-
   #compare(
     topic: TopicRules,
     source: CommittedPartition,
-    copy: ReadPartition,
+    copy: ReadPartition | undefined,
     log: CommittedPartition,
     recoveryMs: number,
   ): Prefix {
     const { anomalies } = this.#world;
-    const { records: read, earliest, tail } = copy;
+    const { records: read, earliest, tail } = copy ?? { ...EMPTY, records: new Map() };
     const arrived = log.records.filter(({ offset }) => offset < tail);
     const copied = topic.isReclaimed === true ? new Map(arrived.map((record) => [record.offset, record])) : read;
     const originals = new Map(source.records.map((record) => [record.offset, record]));
@@ -144,7 +108,7 @@ export class Lineage {
       const shown = JSON.stringify(copied.get(foreign)).slice(0, 100);
       anomalies.add('foreign-record', `${topic.name} has ${shown} at offset ${foreign}, and its source never had`);
     }
-    const fork = topic.isFedByNodes === true ? Math.min(foreign ?? tail, tail) : tail;
+    const fork = topic.isFedByNodes === true ? (foreign ?? tail) : tail;
     const records: Committed[] = [];
     const logged = new Set(log.records.map(({ offset }) => offset));
     for (const record of source.records) {
@@ -169,11 +133,6 @@ export class Lineage {
       anomalies.add('undone-trim', `${topic.name} begins at ${earliest}, not at ${undone.before}`);
     return { records, fork };
   }
-}
-
-/** Where the last timeline of a topic starts in a partition. */
-function startOf(region: Region, topic: string, partition: number): number {
-  return region.topic(topic)?.timelines?.at(-1)?.firstOffsets[partition] ?? 0;
 }
 
 /** The later records because of which the source may have removed one. */

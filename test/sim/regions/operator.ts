@@ -318,7 +318,7 @@ export class Operator {
     const isNew = this.#used.size === 1;
     this.#used.add(this.#standby);
     for (const { name } of this.#topics) checkCopiedTimes(world, this.#lineage, this.#standby, name, isNew);
-    const lost = await this.#lineage.moveTo(this.#standby, this.#topics, recoveryMs, recovery.isSwitch);
+    const lost = await this.#lineage.moveTo(this.#standby, this.#topics, recoveryMs);
     [this.#active, this.#standby] = [this.#standby, this.#active];
     this.#stranded = new Stranded();
     for (const [topic, records] of lost) {

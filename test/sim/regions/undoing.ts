@@ -3,8 +3,7 @@
  * those records, as "Undo a promotion" in docs/losing-a-region.md says. It has a topic and a lock of its own, and
  * begins after all other applications have ended, so it changes nothing in their history.
  *
- * No offset names two records, the fencing token rises with each owner, and a reader of a record that was given up is
- * refused.
+ * The fencing token rises with each owner, and the cursor of a record that was given up is refused.
  */
 import { utf8 } from '../../../src/client/records/codec.ts';
 import { LogError } from '../../../src/protocol/index.ts';
@@ -33,6 +32,7 @@ type RoundTrip = (typeof ROUND_TRIPS)[number];
 interface Reader {
   readonly partition: number;
   readonly position: number;
+  readonly cursor: string;
   /** The end of the copied records. */
   readonly fork: number;
 }
@@ -41,8 +41,6 @@ export class Undoing {
   readonly #world: World;
   readonly #home: Region;
   readonly #away: Region;
-  /** The value at each place, in either region, including the records that were given up. */
-  readonly #named = new Map<string, string>();
   #highestToken = 0;
   #made = 0;
 
@@ -63,7 +61,7 @@ export class Undoing {
       this.#say(`round trip: ${trip}`);
       await this.#leave(trip);
       await this.#work(this.#away);
-      const readers = this.#readersInAway();
+      const readers = await this.#readersInAway();
       await this.#return(trip);
       await this.#work(this.#home);
       for (const reader of readers) await this.#expectRefused(reader, trip);
@@ -91,7 +89,7 @@ export class Undoing {
     const reopen = async (it: SimClient): Promise<void> => {
       const parts = this.#partsOf(it);
       const topics = await demotedIn(parts.source, [TOPIC]);
-      if (isForced) await reinstateUnchecked(parts.source, topics, false, { info: parts.log });
+      if (isForced) await reinstateUnchecked(parts.source, topics);
       else await reinstate(parts, topics);
     };
     this.#world.allowFaults(COMMAND_MS);
@@ -126,36 +124,33 @@ export class Undoing {
         await sdk.topic(TOPIC, utf8).append({ partition: random.pick(PARTITIONS), value: `ticket ${this.#made++}` });
       await lock.release();
     });
-    for (const { partition, offset, value } of region.partitionsOf(TOPIC).flatMap(({ records }) => records)) {
-      const place = `${TOPIC}/${partition}@${offset}`;
-      const earlier = this.#named.getOrInsert(place, value);
-      if (earlier !== value) world.anomalies.add('reused-offset', `${place} names both "${earlier}" and "${value}"`);
-    }
   }
 
-  #readersInAway(): readonly Reader[] {
+  async #readersInAway(): Promise<readonly Reader[]> {
     const { firstOffsets } = this.#away.topic(TOPIC)!.timelines!.at(-1)!;
-    return this.#away
-      .partitionsOf(TOPIC)
-      .map(({ tail }, partition) => ({ partition, position: tail, fork: firstOffsets[partition]! }))
-      .filter(({ position, fork }) => position > fork);
+    const readers: Reader[] = [];
+    for (const [partition, { tail: position }] of this.#away.partitionsOf(TOPIC).entries()) {
+      const fork = firstOffsets[partition]!;
+      if (position <= fork) continue;
+      const { cursor } = await this.#world.command(this.#away, 'read', ({ sdk }) =>
+        sdk.topic(TOPIC).read({ partition, from: { offset: position - 1 }, level: 'linearizable' }),
+      );
+      readers.push({ partition, position, cursor: cursor!, fork });
+    }
+    return readers;
   }
 
-  /**
-   * After a switch, the refusal names the fork, unless the position may belong to an earlier loss. The source of an
-   * undone promotion keeps its offsets, so the position is beyond its tail.
-   */
-  async #expectRefused({ partition, position, fork }: Reader, trip: RoundTrip): Promise<void> {
+  /** The refusal names the fork, unless the first region does not know the timeline of the cursor. */
+  async #expectRefused({ partition, position, cursor, fork }: Reader, trip: RoundTrip): Promise<void> {
     const world = this.#world;
     const verdict = await world.command(this.#home, 'check', ({ sdk }) =>
       sdk
         .topic(TOPIC)
-        .read({ partition, from: { offset: position }, level: 'linearizable' })
+        .read({ partition, from: cursor, level: 'linearizable' })
         .then(() => 'continues', refusalOf),
     );
-    const allowed = trip === 'promotion undone' ? ['past the tail', 'start over', fork] : ['start over', fork];
-    if (allowed.includes(verdict)) return world.count('lost position refused');
-    const what = `a reader at ${TOPIC}/${partition}@${position} gets "${verdict}"`;
+    if (verdict === fork || verdict === 'start over') return world.count('lost position refused');
+    const what = `the cursor at ${TOPIC}/${partition}@${position} gets "${verdict}"`;
     world.anomalies.add('deceived-reader', `${what} after a ${trip}, whose fork is ${fork}`);
   }
 

@@ -74,9 +74,8 @@ export class World {
     return new LivenessFailure([problem, ...clusters].join('\n'));
   }
 
-  clientWorld({ cluster, view }: Region): ClientWorld {
-    const recorder = new Recorder();
-    return { cluster, view, recorder, isHealed: false, isOver: false, acked: new Map(), done: this.effects };
+  clientWorld({ cluster }: Region): ClientWorld {
+    return { cluster, recorder: new Recorder(), isHealed: false, isOver: false, acked: new Map(), done: this.effects };
   }
 
   newClient(region: Region, name: string): SimClient {

@@ -4,7 +4,7 @@
  * to finish.
  */
 import { json } from '../../../src/client/records/codec.ts';
-import { LogError, stepsTopicOf } from '../../../src/protocol/index.ts';
+import { jobIdOf, LogError, stepsTopicOf } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Members, SESSION_MS } from '../groups/members.ts';
@@ -58,7 +58,10 @@ class Shop {
     const it = this.#it;
     const { random, sdk } = it;
     const partitions = random.pick([1, 1, 2]);
-    await retry(it, [], () => sdk.admin.ensureTopic({ name: TOPIC, partitions }));
+    let topicId = 0;
+    await retry(it, [], async () => {
+      topicId = Number((await sdk.admin.ensureTopic({ name: TOPIC, partitions })).id);
+    });
     await retry(it, [], () => sdk.admin.ensureQueue({ topic: TOPIC, name: QUEUE, steps: true, ...SETTINGS }));
     const results = someResults(random);
     const members = new Members({
@@ -70,7 +73,7 @@ class Shop {
     members.startAll();
     await Promise.all([
       members.disturbUntilHealed(),
-      this.#order(partitions),
+      this.#order(topicId, partitions),
       ...PEOPLE.map((person) => this.#answerSome(person)),
       random.chance(0.5) && this.#passTime(),
       random.chance(0.6) && this.#shortenRetention(),
@@ -88,7 +91,7 @@ class Shop {
     return this.#oracle.unfinished.some(({ id }) => stream.split('/')[1] === id);
   }
 
-  async #order(partitions: number): Promise<void> {
+  async #order(topicId: number, partitions: number): Promise<void> {
     const it = this.#it;
     const { random, sdk, world } = it;
     const kinds = [...someParts(random), ...TIMED.filter((part) => part === 'timeout' || random.chance(0.5))];
@@ -97,7 +100,7 @@ class Shop {
       const [value, partition] = [{ name: `order ${made}`, parts }, random.below(partitions)];
       it.countOperation();
       const { offset } = (await sdk.topic(TOPIC, json<Order>()).append({ value, partition }).catch(none)) ?? {};
-      if (offset !== undefined) this.#oracle.storyOf(world.view.jobIdAt(TOPIC, partition, offset), value);
+      if (offset !== undefined) this.#oracle.storyOf(jobIdOf({ offset, headers: [] }, { topicId, partition }), value);
       await it.sleep(random.below(600));
     }
   }

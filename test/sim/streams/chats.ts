@@ -10,7 +10,7 @@ import type { Prng } from '../../raft/support/prng.ts';
 import { failure, type SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { useNodes } from './in-process.ts';
-import { CHATS_PARTITIONS, CHATS_TOPIC, NAMES, partitionOf } from './names.ts';
+import { CHATS_PARTITIONS, CHATS_TOPIC, NAMES } from './names.ts';
 import type { StreamCall, StreamOracle, Version } from './stream-oracle.ts';
 
 const WRITERS = 3;
@@ -219,8 +219,7 @@ async function trim(it: SimClient): Promise<void> {
     const partition = random.below(CHATS_PARTITIONS);
     try {
       const { earliest, offset } = await sdk.topic(CHATS_TOPIC).tail(partition);
-      const gaps = world.view.gapsOf(CHATS_TOPIC, partition);
-      const before = gaps.positionIn(earliest, offset, (count) => random.below(1 + Math.floor(count / 2)));
+      const before = earliest + random.below(1 + Math.floor((offset - earliest) / 2));
       await sdk.admin.trim(CHATS_TOPIC, before, partition);
     } catch (error) {
       failure(error);
@@ -233,12 +232,10 @@ async function trimStreams(it: SimClient, random: Prng): Promise<void> {
   const { world, sdk } = it;
   while (!world.isHealed) {
     await it.sleep(random.below(600));
-    const name = random.pick(NAMES);
-    const stream = sdk.topic(CHATS_TOPIC, utf8).stream(name);
+    const stream = sdk.topic(CHATS_TOPIC, utf8).stream(random.pick(NAMES));
     try {
       const { version, earliest } = await stream.info();
-      const gaps = world.view.gapsOf(CHATS_TOPIC, partitionOf(name));
-      await stream.trim(gaps.positionIn(earliest, version, (count) => random.below(Math.max(0, count) + 2)));
+      await stream.trim(earliest + random.below(Math.max(0, version - earliest) + 2));
       world.done['stream trim'] = (world.done['stream trim'] ?? 0) + 1;
     } catch (error) {
       failure(error);

@@ -2,14 +2,18 @@
  * Clients of streams inside the nodes. They read replicas that are behind, and append at leaders that were deposed and
  * do not know it: no network fault separates them from these.
  */
-
 import type { Broker, BrokerApi } from '../../../src/api/index.ts';
-import { crc32cPortable, decodeRecords, encodeRecordBatch, LogError } from '../../../src/protocol/index.ts';
+import {
+  crc32cPortable,
+  decodeRecords,
+  encodeRecordBatch,
+  LogError,
+  partitionOfKey,
+} from '../../../src/protocol/index.ts';
 import { failure, type SimClient } from '../clients/client-world.ts';
-import type { View } from '../invariants/view.ts';
 import type { SimNode } from '../world/cluster.ts';
 import { EPOCH_MS } from '../world/process.ts';
-import { CHATS_TOPIC, NAMES, partitionOf } from './names.ts';
+import { CHATS_PARTITIONS, CHATS_TOPIC, NAMES } from './names.ts';
 import type { StreamOracle, Version } from './stream-oracle.ts';
 
 const TOPIC = { name: CHATS_TOPIC };
@@ -38,21 +42,20 @@ async function readReplicas(it: SimClient, oracle: StreamOracle): Promise<void> 
     const nodes = [...world.cluster.running()];
     if (nodes.length === 0) continue;
     const [stream, share, bytesMax] = [random.pick(NAMES), random.next(), 1 + random.below(1_000)];
-    inProcessOf(random.pick(nodes), (api) => readReplica(api, world.view, oracle, { stream, share, bytesMax }));
+    inProcessOf(random.pick(nodes), (api) => readReplica(api, oracle, { stream, share, bytesMax }));
   }
 }
 
 /** @param share Where to begin, as a share of the log. */
 async function readReplica(
   api: BrokerApi,
-  view: View,
   oracle: StreamOracle,
   { stream, share, bytesMax }: { readonly stream: string; readonly share: number; readonly bytesMax: number },
 ): Promise<void> {
   const partition = partitionOf(stream);
   // A replica that is far behind reports the leader's tail, which may include deletions that it has not applied.
   const { earliest, appliedOffset: tail, node } = await api.tail(TOPIC, partition, { level: 'any' });
-  const from = view.gapsOf(CHATS_TOPIC, partition).positionIn(earliest, tail, (count) => Math.floor(count * share));
+  const from = earliest + Math.floor((tail - earliest) * share);
   const start = { kind: 'offset', offset: from } as const;
   const result = await api.read({ topic: TOPIC, partition, start, stream, bytesMax, waitMs: 0, level: 'any' });
   const seen = result.batches.flatMap((batch) => decodeRecords(batch));
@@ -112,4 +115,8 @@ async function append(
     if (LogError.is(error) && error.outcome === 'none') oracle.refused(call, [value], ifVersion, error);
     throw error;
   }
+}
+
+function partitionOf(stream: string): number {
+  return partitionOfKey(Buffer.from(stream), CHATS_PARTITIONS);
 }

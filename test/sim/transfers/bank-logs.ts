@@ -9,7 +9,7 @@ import type { Transfer } from './ledger.ts';
 
 export class BankLogs {
   readonly invariant: Invariant;
-  /** The committed transfers, by partition. */
+  /** The committed transfers, by partition and offset. */
   readonly inputs: readonly Transfer[][] = INPUT_PARTITIONS.map(() => []);
   /** The committed receipts that no worker has received. */
   readonly unmailed: Set<string> = new Set();

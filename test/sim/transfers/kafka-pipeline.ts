@@ -120,9 +120,7 @@ export class KafkaPipeline implements Work {
     // A poll can return nothing, and many applications then commit their unchanged positions.
     const isIdle = bank.strikes(it, 0.3);
     const count = isIdle ? 0 : bank.strikes(it, 0.5) ? 2 : 10;
-    const transfers = [...positions].flatMap(([partition, next]) =>
-      inputs[partition]!.filter(({ offset }) => offset >= next).slice(0, count),
-    );
+    const transfers = [...positions].flatMap(([partition, next]) => inputs[partition]!.slice(next, next + count));
     if (transfers.length === 0 && !isIdle) return;
     for (const { partition, offset } of transfers) positions.set(partition, offset + 1);
     // Without KIP-890, a member of the consumer protocol is not fenced in a partition whose offset is unchanged.

@@ -9,8 +9,6 @@
  * The only exceptions are the excuses of kafka-leftovers.ts.
  */
 
-import type { Gaps } from '../gaps/gaps.ts';
-
 export interface Transfer {
   readonly partition: number;
   readonly offset: number;
@@ -65,7 +63,6 @@ export class Ledger {
   /** How many outputs and positions were excused. */
   excused = 0;
   readonly #report: (kind: string, text: string) => void;
-  readonly #gapsOf: (partition: number) => Gaps;
   readonly #positions: Map<number, number>;
   readonly #made = new Map<string, { readonly attempt: Attempt; readonly output: Output }>();
   readonly #arrived = new Set<Output>();
@@ -80,13 +77,8 @@ export class Ledger {
   #attempts = 0;
 
   /** @param positions Where the group starts in each input partition. */
-  constructor(
-    report: (kind: string, text: string) => void,
-    gapsOf: (partition: number) => Gaps,
-    positions: ReadonlyMap<number, number> = new Map(),
-  ) {
+  constructor(report: (kind: string, text: string) => void, positions: ReadonlyMap<number, number> = new Map()) {
     this.#report = report;
-    this.#gapsOf = gapsOf;
     this.#positions = new Map(positions);
   }
 
@@ -178,7 +170,7 @@ export class Ledger {
     if (next < before) this.#report('lost-position', `partition ${partition} went back from ${before} to ${next}`);
     const hasPosition = ({ positions }: Excuse): boolean =>
       positions.some(([at, to]) => at === partition && to === next);
-    for (const offset of this.#gapsOf(partition).offsetsIn([{ first: before, last: next - 1 }])) {
+    for (let offset = before; offset < next; offset += 1) {
       const id = idOf({ partition, offset });
       const winner = this.#winners.get(id);
       if (winner === undefined && !this.#isExcused(hasPosition))

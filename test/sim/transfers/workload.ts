@@ -40,10 +40,7 @@ export const TRANSFERS: Workload = {
 };
 
 export function transfers(name: string, context: WorkloadContext, protocol: Protocol): WorkloadRun {
-  const ledger = new Ledger(
-    (kind, text) => context.fail(new Violation(`${kind} in ${name}: ${text}`)),
-    (partition) => context.view().gapsOf(name, partition),
-  );
+  const ledger = new Ledger((kind, text) => context.fail(new Violation(`${kind} in ${name}: ${text}`)));
   const bank = new Bank(name, ledger);
   let scheduler: Scheduler;
   const logs = new BankLogs(context, bank, () => trueTimeMs(scheduler));

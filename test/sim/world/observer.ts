@@ -1,8 +1,8 @@
 /**
  * Reports what every replica of a run does: what its log accepts, truncates and flushes, the state of its Raft core,
  * and what it applies. It wraps methods of the production classes, so production code has no hooks for tests, and it
- * changes nothing but for mayPropose(). The methods are wrapped once for the life of the test process and call straight
- * through between runs: wrapping them for each run would discard the compiled code that uses them.
+ * changes nothing. The methods are wrapped once for the life of the test process and call straight through between
+ * runs: wrapping them for each run would discard the compiled code that uses them.
  */
 
 import { Requests } from '../../../src/client/connection/requests.ts';
@@ -69,8 +69,6 @@ export interface ObserverEvents {
   coreCreated(replica: Observed, state: Readonly<RaftState>): void;
   /** The state of this core may have changed. */
   stepped(replica: Observed, state: Readonly<RaftState>): void;
-  /** False makes a leader refuse an entry, as it does when too many are uncommitted. */
-  mayPropose(replica: Observed): boolean;
   /** A message without entries is about to be sent. */
   sending(replica: Observed, message: Message): void;
   applied(node: string | undefined, group: number, header: EntryHeader, state: PartitionState): void;
@@ -388,16 +386,6 @@ function wrapRaft(): void {
         watch.driven = replica;
         if (replica !== undefined && result !== undefined) watch.events.stepped(replica, this.inspect());
         return result;
-      },
-  );
-  wrap(
-    Raft.prototype,
-    'propose',
-    (propose) =>
-      function (this: Raft, sizes) {
-        const replica = watch?.cores.get(this);
-        const isRefused = replica !== undefined && watch?.events.mayPropose(replica) === false;
-        return isRefused ? { kind: 'refused', reason: 'uncommitted-full' } : propose.call(this, sizes);
       },
   );
   wrap(

@@ -7,7 +7,7 @@ import type { Clock, Env, Logger, Random, TimerHandle, Timers } from '../../../s
 import { Prng } from '../../raft/support/prng.ts';
 import type { EventKind, Scheduler, SimEvent } from './scheduler.ts';
 
-/** Wall-clock time at the start of every run. It is in 2027, so that a gap of offsets has its real width. */
+/** Wall-clock time at the start of every run. It is in 2027, because the floor of fencing tokens counts from 2026. */
 export const EPOCH_MS = 1_799_792_000_000;
 /** How far a fault moves a wall clock from the true time, at most. */
 export const CLOCK_ERROR_MS_MAX = 3_600_000;

@@ -27,9 +27,7 @@ test('a topic has all its delayed records before it becomes writable, and then d
   });
   await scene.restore(undefined, { client });
   expect(pending).toMatchObject([{ trouble: 'The topic is demoted.' }, { id }]);
-  await eventually(async () => (await target.topic('orders').read()).records.length === 1, {
-    what: 'the overdue record',
-  });
+  await eventually(async () => (await target.topic('orders').tail()).offset === 1, { what: 'the overdue record' });
   expect(await target.admin.cancelLater('orders', id)).toBe(true);
 });
 
@@ -215,7 +213,7 @@ describe('delayed records', () => {
     const { id } = await source.topic('reminders', utf8).appendLater(large, { at: at + 1 });
     const after = await remind(source, 'after', at + 2);
     await scene.save();
-    await scene.restore(undefined, { keepOffsets: true });
+    await scene.restore();
     expect(await waiting(target)).toMatchObject([{ id: before.id }, { id, records: 4 }, { id: after.id }]);
     await scene.us.advance(DAY_MS + 60_000);
     const reminders = target.topic('reminders', utf8);
@@ -279,7 +277,7 @@ test('a topic with gaps is restored without filler records, and can be saved and
     await writer.settled();
     writer.close();
   }
-  await source.admin.promoteTopic('prices', { keepOffsets: true });
+  await source.admin.promoteTopic('prices');
   await source.topic('prices', utf8).append({ key: 'tea', value: '2', partition: 0 });
   await scene.save();
   await scene.restore();

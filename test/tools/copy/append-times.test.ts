@@ -97,9 +97,9 @@ test('a backup of version 9 keeps its meaning', async () => {
   expect([versionOf(file), ...found]).toMatchInlineSnapshot(`
     [
       9,
-      "a 0 1768464000376",
-      "b 1 1768464000426",
-      "c 1238400479000 1768464000529",
+      "a 0 1768464000375",
+      "b 1 1768464000425",
+      "c 2 1768464000529",
     ]
   `);
 });
@@ -110,7 +110,7 @@ test.each(['source', 'target'])('if the %s is at the previous level, earlier tim
   const [, before] = await appendApart(scene.source, ['a', 'b']);
   await scene.save('backup', old === 'source' ? { client: atOldLevel(scene.source) } : {});
   expect(versionOf(readFileSync(scene.pathOf('backup')))).toBe(old === 'source' ? 6 : 9);
-  await scene.restore('backup', old === 'target' ? { client: atOldLevel(scene.target), keepOffsets: true } : {});
+  await scene.restore('backup', old === 'target' ? { client: atOldLevel(scene.target) } : {});
   expect(scene.lines.join()).toContain('log: the append times of the records are not kept');
   const [after] = await appendApart(scene.target, ['c']);
   // A later backup has times, but they are not those of the first source.

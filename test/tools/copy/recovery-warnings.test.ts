@@ -7,7 +7,10 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { logdriveOk } from '../../support/command.ts';
 import { copy, Mirror, Region } from '../mirror/support.ts';
 
-const LOSS = 'Later records and changes can be missing. Prepared records without a verdict are lost.';
+const LOSS =
+  'Later records and changes can be missing. Prepared records without a verdict are lost. ' +
+  "New records reuse the offsets of lost records. Cursors notice that, but you must reset Kafka's consumers and " +
+  'readers that store bare offsets.';
 const JOBS = 'Jobs that were finished after the recovery point can run again.';
 const OUTPUT =
   "group billing commits output to invoices, with exactlyOnce or Kafka's transactions. " +
@@ -48,7 +51,7 @@ async function run(...words: readonly string[]): Promise<Printed> {
   const documents: readonly Printed[] = [JSON.parse(String(stdout))].flat();
   const warnings = documents.flatMap((document) => document.warnings);
   const lines = String(stderr).split('\n');
-  expect(lines.filter((line) => /recovery point|output/.test(line))).toEqual(warnings);
+  expect(lines.filter((line) => /recovery point|output|reuse/.test(line))).toEqual(warnings);
   return { ...documents[0], warnings };
 }
 

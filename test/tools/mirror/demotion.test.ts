@@ -160,13 +160,10 @@ describe('mirror reinstate', () => {
     expect((await eu.client.topic('orders').tail(0)).offset).toBe(1);
   });
 
-  test.for([
-    [[], '14 digits', true],
-    [['--keep-offsets'], 'continue at the present offsets', false],
-  ] as const)('says what --force %j does to the offsets', async ([flags, notice, skips]) => {
-    expect((await reinstate('--force', ...flags)).stderr).toContain(notice);
+  test('warns with --force that offsets are reused, and raises the tokens', async () => {
+    expect((await reinstate('--force')).stderr).toContain('New records reuse the offsets of lost records');
     await eu.append('orders', 'a');
-    expect((await eu.client.topic('orders').tail(0)).offset > 1).toBe(skips);
+    expect((await eu.client.topic('orders').tail(0)).offset).toBe(1);
     expect(await eu.lockToken()).toBeGreaterThan(1_000);
   });
 

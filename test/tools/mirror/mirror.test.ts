@@ -274,7 +274,7 @@ test('can be promoted: with queues, groups and records for later, and without th
   expect((await target!.admin.describeGroup('billing')).partitions[0]).toMatchObject({ next: 7 });
 
   expect(await promote('orders')).toMatch(/orders\/0: copied below offset 10, the last one of 20.*\n.*queues mails\n/s);
-  expect((await copy.append({ value: 'x' })).offset).toBeGreaterThan(2 ** 20);
+  expect((await copy.append({ value: 'x' })).offset).toBe(10);
   const schedules: string[] = [];
   for await (const { name } of target!.schedules()) schedules.push(name);
   expect(schedules).toEqual(['report']);
@@ -342,15 +342,14 @@ test('can fail back, and deletes nothing until the operator names the offset', a
   for (const value of ['us1', 'us2']) await here.append({ value });
   for await (const job of here.queue('mails').jobs()) {
     await job.ack();
-    if (job.value === 'us1') break;
+    if (job.offset === 10) break;
   }
   await there.append({ value: 'lost' });
   const way = { from: us!, to: eu! };
   {
     await using mirror = new Mirror('back', way);
     await eventually(() => mirror.log.includes('--discard-from back/0:10-11'), { what: 'the flag that it needs' });
-    const { offset: tail } = await here.tail();
-    expect(mirror.log).toContain(`in partition 0 from offset 10 on (the source ends at ${tail}, the target at 11)`);
+    expect(mirror.log).toContain('in partition 0 from offset 10 on (the source ends at 12, the target at 11)');
   }
   expect(await recordsOf(source!, 'back')).toHaveLength(11);
   {

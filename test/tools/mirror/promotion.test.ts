@@ -340,7 +340,7 @@ test('warns if the copy ends before the offset at which its streams begin', asyn
     await using _mirror = new Mirror(eu, us, { source: withoutRecords('chats', () => true) });
     await until('the copy', () => us.admin.describeTopic('chats'));
   }
-  await us.promote(['*'], us.client, true);
+  await us.promote();
   expect(us.warnings).toContainEqual(
     expect.stringContaining('chats/0: its streams begin at offset 2, after its tail 0'),
   );

@@ -79,10 +79,9 @@ class Scene implements AsyncDisposable {
     });
   }
 
-  /** Completes the jobs up to the tail, and moves the group there. */
-  async consume(): Promise<void> {
+  /** Completes the jobs below an offset, and moves the group there. */
+  async consume(next: number): Promise<void> {
     const { client } = this.node;
-    const { offset: next } = await client.topic('orders').tail();
     for await (const job of client.topic('orders').queue('ship').jobs()) {
       await job.ack();
       if (job.offset === next - 1) break;
@@ -121,7 +120,7 @@ test.each(['unrecorded', 'recorded'] as const)(
     await using scene = await Scene.start(loss, 'kept', 'doomed');
     await scene.during('cluster', 'request', async () => {
       await scene.node.loseFrom('doomed', 'new');
-      await scene.consume();
+      await scene.consume(2);
     });
     expect(await scene.promoted()).toEqual({ values: ['kept', 'doomed'], waiting: [0, 1], next: 0 });
   },
@@ -134,7 +133,7 @@ test.each([
   await using scene = await Scene.start(loss, 'kept');
   scene.hooks = { records: noLeader };
   await scene.node.append('doomed');
-  await scene.consume();
+  await scene.consume(2);
   await sleep(ROUNDS_MS);
   const lose = async (): Promise<void> => {
     scene.hooks.catalog = noLeader;
@@ -151,7 +150,7 @@ test('an export that a loss has overtaken is not stored, although the cursor hol
   await scene.during('cluster', 'request', async () => {
     scene.hooks.records = noLeader;
     await scene.node.append('doomed');
-    await scene.consume();
+    await scene.consume(2);
   });
   await scene.during('exportJobs', 'response', async () => {
     await scene.node.loseFrom('doomed', 'new');

@@ -82,5 +82,6 @@ test('switches without the permission to demote, and says so', async () => {
   const { stderr } = await logdriveOk(['mirror', 'switch', ...flags]).finally(() => mirror.process.kill('SIGTERM'));
   await mirror.finished();
   expect(stderr).toContain('orders-2 stays writable in the source');
+  expect(stderr).toMatch(/orders-2: the source is not demoted.*New records reuse the offsets/);
   expect((await to!.owner.admin.describeTopic('orders-2')).mirror).toMatchObject({ isPromoted: true });
 });

@@ -58,7 +58,7 @@ test.each(['promoted', 'deleted', 'discarded'])('a loss beyond the copy stops it
   const flag = `orders/copy:${copy.id}`;
 
   const isStopped = (state: MirrorState): boolean => state.reportOf('orders')?.isRefused === true;
-  const stopped = await mirrorUntil(node.client, us, isStopped);
+  const stopped = await mirrorUntil(node.client, us, (state) => isStopped(state) || hasReported(2)(state));
   expect(stopped.reportOf('orders')!.problem).toMatch(new RegExp(`accepted a loss.* --discard-from ${flag}$`));
   expect(rowsOf(stopped)).toEqual(rowsOf(before));
   expect(await us.values('orders')).toEqual(['kept']);
@@ -69,13 +69,12 @@ test.each(['promoted', 'deleted', 'discarded'])('a loss beyond the copy stops it
   }
 
   if (remedy === 'deleted') await us.admin.run('deleteTopic', { topic: 'orders' });
-  const { offset: tail } = await orders.tail();
-  const anew = await mirrorUntil(node.client, us, hasReported(tail), remedy === 'discarded' ? [flag] : []);
+  const anew = await mirrorUntil(node.client, us, hasReported(2), remedy === 'discarded' ? [flag] : []);
   expect(anew.wasReceived(marker)).toBe(false);
   expect((await us.admin.describeTopic('orders')).id).not.toBe(copy.id);
   // The new copy has the timeline of the loss, so the next mirror continues it.
   await node.append('newer');
-  await mirrorUntil(node.client, us, hasReported(tail + 1));
+  await mirrorUntil(node.client, us, hasReported(3));
   expect(await us.values('orders')).toEqual(['kept', 'new', 'newer']);
 });
 

@@ -7,7 +7,6 @@ import { testBroker } from '../../../src/testing/index.ts';
 import { MirrorState, stateRows } from '../../../src/tools/mirror/state.ts';
 import { readStatus, type StatusRow } from '../../../src/tools/mirror/status.ts';
 import { logdrive } from '../../support/command.ts';
-import { skipOffsets } from '../../support/wide-gap.ts';
 import { copy, HOUR_MS, intercepted, Mirror, QUICK, Region, until } from './support.ts';
 
 let eu: Region;
@@ -53,22 +52,6 @@ test('counts the lag from now, and distrusts a mirror that holds its lock but do
   const [row] = await us.status(4 * HOUR_MS);
   expect(row).toMatchObject({ lagRecords: undefined, problem: expect.stringContaining('has not reported since') });
   expect(row!.lagSeconds).toBeGreaterThanOrEqual(4 * 3_600);
-});
-
-test('leaves the offsets that a restore of the source has skipped out of the lag', async () => {
-  const resumesAt = await skipOffsets(eu, 'orders');
-  let held: PromiseWithResolvers<void> | undefined;
-  const source = (client: Client): Client =>
-    intercepted(client, (method, [topic], call) =>
-      held && method === 'readBatches' && topic === 'orders' ? held.promise.then(call) : call(),
-    );
-  await using mirror = new Mirror(eu, us, { source });
-  await mirror.round('orders');
-  held = Promise.withResolvers();
-  await eu.append('orders', 'b', 'c');
-  const row = await until('the lag', async () => (await us.status()).find((one) => one.sourceTail === resumesAt + 2));
-  held.resolve();
-  expect(row).toMatchObject({ copied: 1, lagRecords: 2, lagBytes: expect.toSatisfy((bytes: number) => bytes < 1_000) });
 });
 
 test('says that the source cannot be reached, and recovers', async () => {

@@ -24,15 +24,14 @@ afterEach(() => Promise.all([eu, us].map((region) => region[Symbol.asyncDispose]
 /** Lets all jobs die, and trims their records. */
 async function rejectAndTrim({ client, admin }: Region): Promise<void> {
   const { offset: tail } = await client.topic('orders').tail();
-  const { length } = await listOf(admin.listJobs('orders', 'mails'));
-  let left = length;
+  let left = tail;
   for await (const job of client.topic('orders').queue('mails').jobs()) {
     await job.reject('no');
     if (--left === 0) break;
   }
   await until('the dead letters', async () => {
     const jobs = await listOf(admin.listJobs('orders', 'mails', { state: 'dead' }));
-    return jobs.filter(({ deadLetter }) => deadLetter).length === length;
+    return jobs.filter(({ deadLetter }) => deadLetter).length === tail;
   });
   await admin.trim('orders', tail);
 }

@@ -173,5 +173,5 @@ test('a restore pauses them, and reports them until they are resumed', async () 
   expect((await target.admin.overview()).problems).toMatchObject([{ kind: 'schedule-overdue', schedule: 'digest' }]);
   await target.admin.resumeSchedule('digest');
   await us.idle();
-  expect((await target.topic('mails').read()).records).toHaveLength(2);
+  expect((await target.topic('mails').tail()).offset).toBe(2);
 });

@@ -105,16 +105,12 @@ export class Region implements AsyncDisposable {
     return values;
   }
 
-  promote(
-    topics: readonly string[] = ['*'],
-    target: Client = this.client,
-    keepOffsets = false,
-  ): Promise<readonly Promoted[]> {
+  promote(topics: readonly string[] = ['*'], target: Client = this.client): Promise<readonly Promoted[]> {
     const warn = (line: string): void => {
       if (line.startsWith('Another promotion')) this.hasWaited = true;
       else this.warnings.push(line);
     };
-    return promote({ env: nodePlatform, target, topics, warn, ...(keepOffsets && { keepsOffsets: () => true }) });
+    return promote({ env: nodePlatform, target, topics, warn });
   }
 
   /** @param aheadMs How much later than now the status is read. */

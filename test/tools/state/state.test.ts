@@ -125,10 +125,8 @@ describe('a queue', () => {
     await importAt('prepare', scene, items);
     await promote(scene, items);
     await lettersWritten(scene.target);
-    const { records } = await scene.target.topic('orders.dead', utf8).read();
-    expect(records).toMatchObject([{ value: 'a' }]);
-    const deadLetter = { offset: records[0]!.offset };
-    expect(await jobsIn(scene.target)).toMatchObject([{ state: 'dead', error: 'down', deadLetter }]);
+    expect(await jobsIn(scene.target)).toMatchObject([{ state: 'dead', error: 'down', deadLetter: { offset: 0 } }]);
+    expect((await scene.target.topic('orders.dead', utf8).read()).records).toMatchObject([{ value: 'a' }]);
   });
 
   test('keeps the failed attempts of its jobs, once, even if the import is repeated', async () => {

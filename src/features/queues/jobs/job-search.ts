@@ -20,7 +20,6 @@ import {
   readDeadLetter,
   routingKeyOf,
 } from '../../../protocol/index.ts';
-import { lostRangesOf, offsetBefore, offsetsBetween } from '../../../protocol/lost-offsets.ts';
 import type { InspectedJob } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
 import { recordIn } from '../dead-letters/index.ts';
@@ -124,10 +123,9 @@ async function* chunksOf(
 ): AsyncGenerator<Chunk> {
   const { key, hasName } = wanted;
   let { earliest, tail } = await boundsOf(context, source);
-  const lost = lostRangesOf(source.topic, source.partition);
   let span = FIRST_SPAN;
   for (let before = Math.min(end, tail); before > earliest;) {
-    const offset = Math.max(earliest, offsetBefore(lost, before, span));
+    const offset = Math.max(earliest, before - span);
     const where = { topic: { id: source.topic.id }, partition: source.partition };
     let read: ReadResult;
     try {
@@ -140,7 +138,7 @@ async function* chunksOf(
     const { batches, nextOffset } = read;
     if (nextOffset <= offset) throw new LogError('NOT_YET', `The record at offset ${offset} cannot be read yet.`);
     if (nextOffset < before) {
-      span = Math.ceil(offsetsBetween(lost, offset, before) / 2);
+      span = Math.ceil((before - offset) / 2);
       continue;
     }
     const below = batches.filter((batch) => readBatchHeader(batch).baseOffset < before);

@@ -30,8 +30,6 @@ export function rangesOf(offsets: readonly number[]): readonly OffsetRange[] {
 }
 
 const CHUNK_OFFSETS = 65_536;
-/** A run of this length contains a wide gap. It is written whole, as part of the chunk in which it begins. */
-const WIDE_RUN_OFFSETS = 2 ** 32;
 const AS_RUNS = 0;
 const AS_BITS = 1;
 /** Approximate size of a run in a snapshot. */
@@ -180,7 +178,7 @@ export class OffsetSet {
         if (current !== undefined && current[0] !== chunk) yield current;
         if (current?.[0] !== chunk) current = [chunk, []];
         const start = base + chunk * CHUNK_OFFSETS;
-        const to = last - from >= WIDE_RUN_OFFSETS ? last : Math.min(last, start + CHUNK_OFFSETS - 1);
+        const to = Math.min(last, start + CHUNK_OFFSETS - 1);
         current[1].push({ first: from - start, last: to - start });
         from = to + 1;
       }
@@ -222,8 +220,7 @@ function readRuns(reader: ByteReader): OffsetRange[] {
   for (let left = reader.varint(); left > 0; left -= 1) {
     const first = at + reader.varint();
     const last = first + reader.varint();
-    const isWide = last - first >= WIDE_RUN_OFFSETS;
-    if (last >= CHUNK_OFFSETS && !isWide) throw new MalformedBytes('a run of offsets leaves its chunk');
+    if (last >= CHUNK_OFFSETS) throw new MalformedBytes('a run of offsets leaves its chunk');
     runs.push({ first, last });
     at = last;
   }

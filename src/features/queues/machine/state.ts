@@ -7,8 +7,8 @@
  * delivery states. Version 2 adds postponed and dead jobs and their errors, and version 3 the names that jobs wait for.
  * Version 4 adds the duration of leases, the removed and replaced jobs, the order barrier, the dead-letter topic
  * and the outcomes. The cuts follow the barrier. Version 5 adds the queue's feature level, and with it the times at
- * which jobs became due and the late outcomes. The admitted jobs, the state of enqueues.ts, the wide gaps and the
- * Tokens may precede the queues, and the carried jobs may follow them, each under a name that no queue has.
+ * which jobs became due and the late outcomes. The admitted jobs, the state of enqueues.ts and the Tokens may precede
+ * the queues, and the carried jobs may follow them, each under a name that no queue has.
  *
  * Every version is read, and only the last one is written.
  */
@@ -20,7 +20,7 @@ import type { Admitted } from './admitted.ts';
 import { Carried } from './carried.ts';
 import { BARRIER, CUTS, LETTER_TOPIC, RANGES, WORKER_ID } from './commands.ts';
 import type { Enqueues } from './enqueues.ts';
-import { type OffsetRange, OffsetSet, offsetsOf, rangesOf } from './offset-set.ts';
+import { OffsetSet, offsetsOf, rangesOf } from './offset-set.ts';
 import { Outcomes } from './outcomes.ts';
 import { Queue } from './queue.ts';
 import { RemovedJobs } from './removed-jobs.ts';
@@ -33,7 +33,6 @@ const VERSION_WITH_LEASES = 4;
 const VERSION_WITH_LEVEL = 5;
 const ADMITTED = '.admitted';
 const ENQUEUES = '.enqueues';
-const GAPS = '.gaps';
 const RAISED_TOKENS = '.tokens';
 const CARRIED = '.carried';
 /** How many open records are encoded or decoded between two yields. */
@@ -55,13 +54,11 @@ export interface SharedState {
   readonly carried?: ReturnType<Carried['freeze']> | undefined;
   readonly admitted?: ReturnType<Admitted['freeze']>;
   readonly enqueues?: ReturnType<Enqueues['freeze']>;
-  readonly gaps?: readonly OffsetRange[] | undefined;
   readonly tokens?: Tokens | undefined;
 }
 
 interface DecodedState {
   readonly queues: Queue[];
-  readonly gaps: readonly OffsetRange[];
   readonly tokens: Tokens;
   readonly carried?: Carried;
 }
@@ -75,9 +72,9 @@ export function* encodeState(queues: readonly Queue[], shared: SharedState = {})
 export function* writeState(
   writer: ByteWriter,
   queues: readonly Queue[],
-  { carried, admitted, enqueues, gaps, tokens }: SharedState,
+  { carried, admitted, enqueues, tokens }: SharedState,
 ): Chunked<void> {
-  const hasSharedState = (carried ?? admitted ?? enqueues ?? gaps ?? tokens) !== undefined;
+  const hasSharedState = (carried ?? admitted ?? enqueues ?? tokens) !== undefined;
   // The state before the first command.
   if (queues.length === 0 && !hasSharedState) return;
   writer.u8(VERSION_WITH_LEVEL);
@@ -88,10 +85,6 @@ export function* writeState(
   if (enqueues !== undefined) {
     writer.text(ENQUEUES);
     yield* enqueues(writer);
-  }
-  if (gaps !== undefined) {
-    writer.text(GAPS);
-    RANGES.write(writer, gaps);
   }
   if (tokens !== undefined) {
     writer.text(RAISED_TOKENS);
@@ -130,13 +123,12 @@ export function* writeState(
  * @throws UnsupportedEntry for a state of a newer version.
  */
 export function* decodeState(bytes: Uint8Array, admitted: Admitted, enqueues: Enqueues): Chunked<DecodedState> {
-  if (bytes.length === 0) return { queues: [], gaps: [], tokens: FIRST_TOKENS };
+  if (bytes.length === 0) return { queues: [], tokens: FIRST_TOKENS };
   const reader = new ByteReader(bytes);
   const version = reader.u8();
   if (version < FIRST_VERSION || version > VERSION_WITH_LEVEL)
     throw new UnsupportedEntry(`a state of work queues of version ${version}`);
   const queues: Queue[] = [];
-  let gaps: readonly OffsetRange[] = [];
   let tokens = FIRST_TOKENS;
   while (!reader.isAtEnd) {
     const name = reader.text();
@@ -144,15 +136,11 @@ export function* decodeState(bytes: Uint8Array, admitted: Admitted, enqueues: En
       yield* (name === ADMITTED ? admitted : enqueues).decode(reader);
       continue;
     }
-    if (name === GAPS) {
-      gaps = RANGES.read(reader);
-      continue;
-    }
     if (name === RAISED_TOKENS) {
       tokens = TOKENS.read(reader);
       continue;
     }
-    if (name === CARRIED) return { queues, gaps, tokens, carried: yield* Carried.decode(reader) };
+    if (name === CARRIED) return { queues, tokens, carried: yield* Carried.decode(reader) };
     const id = reader.varint();
     const next = reader.varint();
     const queue = Queue.of(name, id, next, yield* OffsetSet.decode(reader, next));
@@ -174,7 +162,7 @@ export function* decodeState(bytes: Uint8Array, admitted: Admitted, enqueues: En
     }
     queues.push(queue);
   }
-  return { queues, gaps, tokens };
+  return { queues, tokens };
 }
 
 /** What the records that one entry leased to one worker have in common. `worker` is undefined once the lease ends. */

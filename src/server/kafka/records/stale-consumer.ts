@@ -1,7 +1,7 @@
 /**
  * Logs that the consumer on a connection has a wrong state, because Kafka's protocol cannot tell the consumer itself.
- * Each cause is logged at most once a minute per client and topic. A cause in the log of a partition is logged only
- * once per connection.
+ * Each cause is logged at most once a minute per client and topic. Missed deletions are logged only once per
+ * connection and partition.
  */
 import type { BrokerApi, ReadablePartition } from '../../../api/index.ts';
 import type { Env } from '../../../base/env.ts';
@@ -16,8 +16,8 @@ interface Cause {
 }
 
 const LOST_RECORDS: Cause = {
-  message: 'a Kafka consumer has handled records that its topic has lost',
-  advice: 'Rebuild its state.',
+  message: 'a Kafka consumer reads beyond the tail, so it may have handled records that its topic has lost',
+  advice: 'Rebuild its state if the topic was restored or promoted, or has accepted a loss.',
 };
 const MISSED_DELETIONS: Cause = {
   message: 'a Kafka consumer may have missed deletions, because compaction has removed their tombstones',
@@ -40,7 +40,8 @@ interface FetchCall {
 interface Progress {
   /** The monotonic time at which the connection last fetched the first offset. */
   beganAtMs: number | undefined;
-  readonly logged: Set<Cause>;
+  /** Whether the missed deletions have been logged. */
+  hasWarned: boolean;
 }
 
 export class StaleConsumer {
@@ -57,37 +58,38 @@ export class StaleConsumer {
   }
 
   /** A consumer at offset 0 has no position that could be wrong in a new topic. */
-  onMissingTopic(call: FetchCall, { topic: { ref }, offset }: PartitionRead): void {
-    if (offset > 0) logCause(call, 'id' in ref ? `with id ${ref.id}` : shown(ref.name), DELETED_TOPIC);
+  onMissingTopic(call: FetchCall, read: PartitionRead): void {
+    if (read.offset > 0) logCause(call, topicOf(read), DELETED_TOPIC);
+  }
+
+  /** A negative offset is out of range too, but no record has led to it. */
+  onOutOfRange(call: FetchCall, read: PartitionRead): void {
+    if (read.offset > 0) logCause(call, topicOf(read), LOST_RECORDS);
   }
 
   onFirstOffset({ env }: FetchCall, source: ReadablePartition): void {
     this.#progressIn(source).beganAtMs = env.clock.monotonicMs();
   }
 
-  onLostOffset(call: FetchCall, source: ReadablePartition): void {
-    this.#warn(call, source, LOST_RECORDS);
-  }
-
   onCompactedPage(call: FetchCall, read: PartitionRead, source: ReadablePartition, page: RemovedTombstones): void {
-    const { beganAtMs } = this.#progressIn(source);
+    const progress = this.#progressIn(source);
+    const { beganAtMs } = progress;
     const beganAgoMs = beganAtMs === undefined ? undefined : Math.floor(call.env.clock.monotonicMs() - beganAtMs);
-    if (mayMissDeletions(page, read.offset, beganAgoMs)) this.#warn(call, source, MISSED_DELETIONS);
-  }
-
-  #warn(call: FetchCall, source: ReadablePartition, cause: Cause): void {
-    const { logged } = this.#progressIn(source);
-    if (logged.has(cause)) return;
-    logged.add(cause);
-    logCause(call, source.topic, cause);
+    if (progress.hasWarned || !mayMissDeletions(page, read.offset, beganAgoMs)) return;
+    progress.hasWarned = true;
+    logCause(call, source.topic, MISSED_DELETIONS);
   }
 
   #progressIn({ log }: ReadablePartition): Progress {
     const key = log.origin ?? log;
-    const progress = this.#progress.get(key) ?? { beganAtMs: undefined, logged: new Set() };
+    const progress = this.#progress.get(key) ?? { beganAtMs: undefined, hasWarned: false };
     this.#progress.set(key, progress);
     return progress;
   }
+}
+
+function topicOf({ topic: { ref } }: PartitionRead): string {
+  return 'id' in ref ? `with id ${ref.id}` : shown(ref.name);
 }
 
 function logCause({ api, warnings, clientId }: FetchCall, topic: string, { advice, message }: Cause): void {

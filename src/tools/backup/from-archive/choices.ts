@@ -4,6 +4,7 @@ import { UsageError } from '../../../base/usage-error.ts';
 import type { Conflict } from '../../archive/conflicts.ts';
 import type { OffsetRange } from '../../archive/contents.ts';
 import type { SurveyedPartition, TopicSurvey } from '../../archive/topic-survey.ts';
+import { OFFSETS_REUSED } from '../../copy/recovery-warnings.ts';
 
 export interface Choices {
   /** The number of partitions of the new topic. */
@@ -68,9 +69,10 @@ export function unknownsOf({ partitions, partitionsMin, described }: TopicSurvey
           "The topic's settings, such as its retention.",
         ]
       : [`Changes of the topic after its last upload. It had ${countOf(described.partitions, 'partition')} then.`];
+  const recoveryPoint = empty.length > 0 ? '' : recoveryPointIn(partitions);
   return [
     ...(empty.length > 0 ? [`The offsets of partitions without objects. These begin at 0: ${empty.join(', ')}.`] : []),
-    `The newest records, which were not uploaded yet.${empty.length > 0 ? '' : recoveryPointIn(partitions)}`,
+    `The newest records, which were not uploaded yet.${recoveryPoint} ${OFFSETS_REUSED}`,
     ...settings,
     "The topic's delayed records, prepared records and schedules.",
     'The positions of consumer groups. Set them before the consumers start.',

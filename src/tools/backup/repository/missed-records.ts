@@ -1,5 +1,4 @@
 /** Counts the records that no recovery point has, because they were appended after one and removed before the next. */
-import { lostRangesOf, offsetsBetween } from '../../../protocol/lost-offsets.ts';
 import { type BackupEnd, type BackupPlan, TAIL_UNKNOWN } from '../format.ts';
 import type { Parent } from '../increment.ts';
 
@@ -15,8 +14,7 @@ export function withMissed(end: BackupEnd, plan: BackupPlan, previous: Parent | 
       const planned = previous.plan.topics[at]?.partitions[partition]?.tail ?? 0;
       // The saved part ends before the planned tail if the last records were compacted or erased.
       const covered = Math.max(previous.end.topics[at]?.[partition]?.tail ?? 0, planned === TAIL_UNKNOWN ? 0 : planned);
-      const lost = lostRangesOf({ timelines }, partition);
-      return sum + offsetsBetween(lost, covered, earliestAtStart?.[partition] ?? earliest);
+      return sum + Math.max(0, (earliestAtStart?.[partition] ?? earliest) - covered);
     }, 0);
   });
   return missed.some((count) => count > 0) ? { ...end, missed } : end;

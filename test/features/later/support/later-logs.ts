@@ -364,7 +364,6 @@ export class LaterLogs {
       },
       watch: () => ({ cancel: () => undefined }),
       markersFrom: 0,
-      lost: [],
       rewrites: 0,
       appliedIndex: 0,
       hasStreams: true,

@@ -75,7 +75,6 @@ test('a batch that no consumer can read does not keep the records around it', as
     tail: 2,
     watch: () => ({ cancel: () => undefined }),
     markersFrom: 0,
-    lost: [],
     rewrites: 0,
     read: async (offset: number) => {
       const batch = Uint8Array.from(offset === 0 ? malformed : sound);
@@ -93,7 +92,6 @@ test('erased records at the end of the log count as trimmed', async () => {
     tail: 2,
     watch: () => ({ cancel: () => undefined }),
     markersFrom: 0,
-    lost: [],
     rewrites: 0,
     read: async () => ({ kind: 'batches', batches: [], appendTimes: [], nextOffset: 2, isCompacted: true }) as const,
   };

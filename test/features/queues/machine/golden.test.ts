@@ -331,25 +331,3 @@ test('a removed job leaves no state in a log without the commands of feature lev
     machine.apply(encodeQueueCommand(command), { index, appendTimeMs: 0 });
   expect(machine.get(queue)!.removed.all).toEqual([]);
 });
-
-test('a snapshot remembers the wide gaps for later queues, until a trim passes them', () => {
-  const path = fileURLToPath(new URL('../../../golden/machines/queues.v5-gaps.txt', import.meta.url));
-  const gap = { first: 3, last: 2 ** 45 };
-  const open = (machine: Queues, name: string, index: number): void =>
-    void machine.apply(encodeQueueCommand({ kind: 'open', queue: name, next: 0 }), { index, appendTimeMs: 1_000 });
-  const machine = new Queues();
-  open(machine, 'early', 1);
-  machine.passGap(gap.first, gap.last);
-  if (!existsSync(path) && process.env.LOGDRIVE_UPDATE_GOLDEN !== undefined)
-    writeFileSync(path, `state ${hexOf(encodeMachine(machine))}\n`);
-  const copy = new Queues();
-  expectStoredState(
-    machine,
-    new Uint8Array(Buffer.from(readFileSync(path, 'utf8').trim().split(' ')[1]!, 'hex')),
-    copy,
-  );
-  open(copy, 'late', 2);
-  for (const name of ['early', 'late']) expect(copy.get(name)!.ahead.runs()).toEqual([gap]);
-  copy.trimmed(gap.last + 1);
-  expect(Buffer.from(encodeMachine(copy)).includes('.gaps')).toBe(false);
-});

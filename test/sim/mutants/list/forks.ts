@@ -15,12 +15,6 @@ const LOSS_TEST = 'test/broker/loss-timeline.test.ts';
 
 export const FORK_MUTANTS: readonly Mutant[] = [
   {
-    id: 'loss-reuses-offsets',
-    mistake: 'After an accepted loss, new records get the offsets of lost ones.',
-    edits: [{ file: TIMELINE, from: 'const resumesAt = skips ?', to: 'const resumesAt = false ?' }],
-    losses: ['forks'],
-  },
-  {
     id: 'terms-repeat',
     mistake: 'Volumes that were set back repeat the terms that they have forgotten.',
     edits: [{ file: ELECTION, from: 'options.freshTerm?.() ?? 0', to: '0' }],
@@ -110,7 +104,7 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'fork-overfills-history',
     mistake: 'A loss starts a timeline that the history has no room for.',
-    edits: [{ file: COPIES, from: 'history.length >= timelinesMax', to: 'false' }],
+    edits: [{ file: COPIES, from: 'history.length >= TIMELINES_MAX', to: 'false' }],
     test: CATALOG_TEST,
   },
   {
@@ -134,7 +128,7 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'trim-hides-a-fork',
     mistake: 'A cursor at the earliest offset is not compared with the timelines.',
-    edits: [{ file: 'src/broker/reads/start-offsets.ts', from: '&& offset > fork', to: '&& false' }],
+    edits: [{ file: 'src/broker/reads/start-offsets.ts', from: 'earliest > fork', to: 'false' }],
     test: LOSS_TEST,
   },
   {

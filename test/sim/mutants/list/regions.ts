@@ -17,23 +17,10 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     alone: ['locks'],
   },
   {
-    id: 'skip-keeps-offsets',
-    mistake: 'The timeline of a switch that is given up continues at the tails.',
-    edits: [
-      {
-        file: 'src/machines/catalog/copies.ts',
-        from: 'const started = { clusterId, number, firstOffsets, resumesAt,',
-        to: 'const started = { clusterId, number, firstOffsets,',
-      },
-    ],
-    regions: ['undo-move'],
-    alone: [],
-  },
-  {
-    id: 'skip-keeps-tokens',
+    id: 'reinstatement-keeps-tokens',
     mistake: 'A forced reinstatement leaves the floor of fencing tokens where it is.',
     edits: [
-      { file: 'src/broker/copies/demotion.ts', from: 'await raiseTokenFloor(parts).catch(failAsUnknown);', to: '' },
+      { file: 'src/tools/mirror/reinstatement.ts', from: 'await raiseSourceTokens(source, handedOver[0]!);', to: ';' },
     ],
     regions: ['undo-move'],
     alone: [],
@@ -43,7 +30,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     mistake: 'The leader of a copy gives each batch the present time instead of that of its source.',
     edits: [
       { file: QUEUE, from: 'append.appendTimes?.at(-1 - following)', to: 'undefined' },
-      { file: QUEUE, from: '!this.#admitsTimes(append, own.length, appendTimeMs)', to: 'false' },
+      { file: QUEUE, from: '!this.#admitsTimes(append, parts.length, appendTimeMs)', to: 'false' },
     ],
     regions: [],
     alone: ['groups'],

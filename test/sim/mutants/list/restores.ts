@@ -3,26 +3,6 @@ import type { Mutant, TestedMutant } from '../mutant.ts';
 
 export const RESTORE_MUTANTS: readonly Mutant[] = [
   {
-    id: 'restore-reuses-offsets',
-    mistake: 'After a restore or a forced promotion, new records get the offsets of lost ones.',
-    edits: [
-      {
-        file: 'src/broker/copies/promotion.ts',
-        from: 'const resumesAt = keepOffsets ?',
-        to: 'const resumesAt = true ?',
-      },
-    ],
-    regions: ['restore'],
-    alone: ['groups'],
-  },
-  {
-    id: 'switch-skips-offsets',
-    mistake: 'A planned switch skips offsets, although it has lost no record.',
-    edits: [{ file: 'src/tools/mirror/promotion.ts', from: 'this.#parts.keepsOffsets?.(name);', to: 'false;' }],
-    regions: ['switch'],
-    alone: ['groups'],
-  },
-  {
     id: 'restore-is-readable',
     mistake: 'Other callers can read a topic whose restore has not finished.',
     edits: [{ file: 'src/api/guard.ts', from: 'if (!this.#isRestore) ', to: 'if (false) ' }],

@@ -59,8 +59,10 @@ export class Feeds implements Application {
       if (!LogError.is(error) || error.code !== 'STALE_TOKEN') return none(error);
       const { partition = 0, resumeOffset, resumeFrom } = error.details;
       this.#expect(values, partition, resumeOffset ?? 'unrelated');
-      const kept = values[partition]!.slice(0, resumeOffset && this.#rankAt(partition, resumeOffset));
-      this.#saved.push({ cursor: resumeFrom, values: values.with(partition, kept) });
+      this.#saved.push({
+        cursor: resumeFrom,
+        values: values.with(partition, values[partition]!.slice(0, resumeOffset)),
+      });
     } finally {
       leaving.cancel();
     }
@@ -91,15 +93,11 @@ export class Feeds implements Application {
 
   #expect(values: Saved['values'], partition: number, verdict: Verdict): void {
     const history = this.#historyOf(partition);
-    const fork = values[partition]!.findIndex((value, rank) => value !== history[rank]);
+    const fork = values[partition]!.findIndex((value, offset) => value !== history[offset]);
     const expected = fork < 0 ? 'continues' : fork;
-    if ((typeof verdict === 'number' ? this.#rankAt(partition, verdict) : verdict) === expected) return;
+    if (verdict === expected) return;
     const place = `${TOPIC}/${partition}@${values[partition]!.length}`;
     this.#context.world.anomalies.add('wrong-cursor', `the cursor at ${place} gives "${verdict}", not "${expected}"`);
-  }
-
-  #rankAt(partition: number, position: number): number {
-    return this.#context.lineage.gapsOf(TOPIC, partition).rankAt(position);
   }
 
   #historyOf(partition: number): readonly string[] {

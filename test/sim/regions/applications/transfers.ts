@@ -3,9 +3,7 @@
  * keeps running in the source. A restore or a promotion may repeat outputs, so a new ledger begins after those. They
  * lose no output, and no position that was saved before the recovery point.
  */
-
 import type { SimClient } from '../../clients/client-world.ts';
-import type { Gaps } from '../../gaps/gaps.ts';
 import { none } from '../../queues/settling.ts';
 import { Bank } from '../../transfers/bank.ts';
 import { type Arrival, Ledger } from '../../transfers/ledger.ts';
@@ -128,9 +126,7 @@ class Stage {
   }
 
   #newLedger(): Ledger {
-    const { world, lineage } = this.#context;
-    const gapsOf = (partition: number): Gaps => lineage.gapsOf(this.bank.name, partition);
-    return new Ledger((kind, text) => world.anomalies.add(kind, text), gapsOf, this.#positions);
+    return new Ledger((kind, text) => this.#context.world.anomalies.add(kind, text), this.#positions);
   }
 
   #reportArrivals(): void {

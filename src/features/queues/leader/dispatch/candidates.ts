@@ -8,7 +8,6 @@
 
 import { type Due, DueQueue } from '../../../../base/due-queue.ts';
 import { Fifo } from '../../../../base/fifo.ts';
-import { type LostRange, offsetsBetween } from '../../../../protocol/lost-offsets.ts';
 import {
   isFree,
   type OffsetRange,
@@ -34,7 +33,6 @@ export interface CandidatesParts {
   found(nonJobs: readonly OffsetRange[]): void;
   /** Whether the partition admits job options. Without them, a delayed job is like a retry that holds no key. */
   readonly hasOptions?: () => boolean;
-  readonly lost?: () => readonly LostRange[];
 }
 
 /** Decides whether a worker gets a job. If not, the caller is responsible for the job. */
@@ -279,7 +277,7 @@ export class Candidates {
 
   /** The number of records below `tail` that takeNew() has not reached in log order. */
   countNew(tail: number): number {
-    return offsetsBetween(this.#parts.lost?.() ?? [], this.#from(), tail);
+    return Math.max(0, tail - this.#from());
   }
 
   protected isDue(nowMs: number): boolean {

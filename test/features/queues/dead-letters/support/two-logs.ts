@@ -248,7 +248,6 @@ export class TwoLogs {
       },
       watch: () => ({ cancel: () => undefined }),
       markersFrom: 0,
-      lost: [],
       rewrites: 0,
       read: async (offset) => {
         if (offset < logs.#logStart) return { kind: 'trimmed' };

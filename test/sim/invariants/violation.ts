@@ -1,4 +1,0 @@
-/** A broken safety promise. It ends the run. */
-export class Violation extends Error {
-  override readonly name = 'Violation';
-}
