@@ -25,7 +25,7 @@ from ._records import Headers, Json, Key, Record
 from ._runners import ExecutorRunner, ThreadRunner, watching_leases
 from ._schedules import ScheduleCalls
 from ._signals import on_stop_signal
-from ._streams import BaseStream, Folded, StreamAck, Version
+from ._streams import BaseStream, Condition, Folded, StreamAck, Version
 from ._subscription import Subscription
 from ._topics import Ack, BaseLater, Enqueued, Topics, delivery_time
 from ._transport import DEFAULT_REQUEST_TIMEOUT_MS, Transport, custom_request
@@ -49,13 +49,13 @@ class Stream(BaseStream):
     """One stream of a topic, from `Client.stream`. The first append creates it."""
 
     def append(
-        self, value: Any, *, if_version: Version | None = None, headers: Headers | None = None, close: bool = False
+        self, value: Any, *, if_version: Condition | None = None, headers: Headers | None = None, close: bool = False
     ) -> StreamAck:
         """Append a value: bytes as they are, anything else as JSON.
 
         Args:
             value: The value of the record.
-            if_version: Fail with VERSION_CONFLICT unless the stream has this version, or with "new" does not exist.
+            if_version: Fail with VERSION_CONFLICT unless the stream has this etag or version, which may be "new".
             headers: The headers of the record.
             close: Also close the stream, atomically.
         """
@@ -65,7 +65,7 @@ class Stream(BaseStream):
         self,
         values: Iterable[Any],
         *,
-        if_version: Version | None = None,
+        if_version: Condition | None = None,
         headers: Headers | None = None,
         close: bool = False,
     ) -> StreamAck:
@@ -113,14 +113,14 @@ class Stream(BaseStream):
         return fold.result
 
     def version(self) -> Version:
-        """Return the current version, for `if_version`: the offset of the last record, or "new"."""
+        """Return the current version: the offset of the last record, or "new"."""
         return run(self._version())
 
-    def close(self, *, if_version: int | None = None) -> None:
+    def close(self, *, if_version: Condition | None = None) -> None:
         """Close the stream: it takes no more records, and its readers end. Fails with NOT_FOUND if it has no record."""
         run(self._close(if_version))
 
-    def delete(self, *, if_version: int | None = None) -> None:
+    def delete(self, *, if_version: Condition | None = None) -> None:
         """Delete the stream's records, also delayed ones, and free its name. Fails with NOT_FOUND if it has none."""
         run(self._delete(if_version))
 
@@ -286,7 +286,7 @@ class Client(ScheduleCalls):
         key: Key | None = None,
         headers: Headers | None = None,
         partition: int | None = None,
-        if_versions: Mapping[str, Version] | None = None,
+        if_versions: Mapping[str, Condition] | None = None,
     ) -> list[Ack]:
         """Append many values, and return an `Ack` for each partition that they went to.
 

@@ -19,7 +19,7 @@ from .._queue_setup import QueueSetup, SetupWarnings
 from .._queues import JobRef, OnProgress
 from .._readers import Limits, MissedDeletions, OnMissedDeletions, Reader, ReadLevel, Start, partition_reader
 from .._records import Headers, Json, Key, NewRecord, Record, check_batch
-from .._streams import BaseStream, Folded, StreamAck, Version
+from .._streams import BaseStream, Condition, Folded, StreamAck, Version
 from .._topics import Ack, BaseLater, Enqueued, Topics, delivery_time
 from .._transport import DEFAULT_REQUEST_TIMEOUT_MS, Transport, custom_request
 from .._undecodable import OnUndecodable, screen_for
@@ -63,7 +63,7 @@ class Stream(BaseStream):
         self._iterate = iterate
 
     async def append(
-        self, value: Any, *, if_version: Version | None = None, headers: Headers | None = None, close: bool = False
+        self, value: Any, *, if_version: Condition | None = None, headers: Headers | None = None, close: bool = False
     ) -> StreamAck:
         """Append a value: bytes as they are, anything else as JSON."""
         return await self.append_batch([value], if_version=if_version, headers=headers, close=close)
@@ -72,7 +72,7 @@ class Stream(BaseStream):
         self,
         values: Iterable[Any],
         *,
-        if_version: Version | None = None,
+        if_version: Condition | None = None,
         headers: Headers | None = None,
         close: bool = False,
     ) -> StreamAck:
@@ -109,14 +109,14 @@ class Stream(BaseStream):
         return fold.result
 
     async def version(self) -> Version:
-        """Return the current version, for `if_version`: the offset of the last record, or "new"."""
+        """Return the current version: the offset of the last record, or "new"."""
         return await self._version()
 
-    async def close(self, *, if_version: int | None = None) -> None:
+    async def close(self, *, if_version: Condition | None = None) -> None:
         """Close the stream: it takes no more records, and its readers end. Fails with NOT_FOUND if it has no record."""
         await self._close(if_version)
 
-    async def delete(self, *, if_version: int | None = None) -> None:
+    async def delete(self, *, if_version: Condition | None = None) -> None:
         """Delete the stream's records, also delayed ones, and free its name. Fails with NOT_FOUND if it has none."""
         await self._delete(if_version)
 
@@ -259,7 +259,7 @@ class Client(ScheduleCalls):
         key: Key | None = None,
         headers: Headers | None = None,
         partition: int | None = None,
-        if_versions: Mapping[str, Version] | None = None,
+        if_versions: Mapping[str, Condition] | None = None,
     ) -> list[Ack]:
         """Append many values, and return an `Ack` for each partition that they went to."""
         check_batch(values)
