@@ -143,6 +143,29 @@ describe('the example under', () => {
     expect(handled.sort()).toEqual([0, 1, 2, 3, 4, 5, 6]);
   });
 
+  under('Store cursors yourself', async () => {
+    const stored = new Map([[0, (await orders.read({ partition: 0, maxRecords: 2 })).cursor]]);
+    let isLost = true;
+    function commit(
+      records: readonly LogRecord<Order, string>[],
+      partition: number,
+      from: string,
+      to: string,
+    ): boolean {
+      if (stored.get(partition) !== from) return false;
+      stored.set(partition, to);
+      handled.push(...records.map(({ value }) => value.id));
+      if (!isLost) return true;
+      isLost = false;
+      throw new Error('the answer to the commit is lost');
+    }
+    const loadCursor = (partition: number) => stored.get(partition);
+    const saved = async () => (await client.admin.describeGroup('warehouse')).partitions.map(({ next }) => next);
+    const isDone = async () => handled.length > 0 && `${await saved()}` === '3,3';
+    await example('Store cursors yourself', { loadCursor, commit }, isDone);
+    expect(handled.sort()).toEqual([1, 3, 4, 5]);
+  });
+
   under('Pipe a group through streams', async () => {
     let calls = 0;
     const insert = async (records: readonly { readonly value: Order }[]): Promise<void> => {

@@ -45,6 +45,24 @@ describe.runIf(hasReleased)('a node of the previous release', () => {
     }
   });
 
+  test('checks the cursor of a batch in a seek', async () => {
+    const client = await connectToReleased();
+    const mails = client.topic('mails', utf8);
+    const append = () => mails.appendBatch(['a', 'b'].map((each) => ({ key: 'ann', value: each })));
+    await append();
+    const [first] = await Array.fromAsync(mails.subscribe({ to: 'tail' }).batches({ maxRecords: 1 }));
+    async function resume(): Promise<unknown> {
+      const subscription = mails.subscribe({ group: 'sink', onGained: (): void => subscription.seek(first!.cursor) });
+      for await (const record of subscription) return record.value;
+      return undefined;
+    }
+    expect(await resume()).toBe('b');
+    await client.admin.deleteTopic('mails');
+    await client.admin.createTopic({ name: 'mails', streams: true });
+    await append();
+    await expect(resume()).rejects.toMatchObject({ code: 'STALE_TOKEN' });
+  });
+
   test('never gets ifVersions, which it would ignore, and serves folds from snapshots', async () => {
     const mails = (await connectToReleased()).topic('mails', utf8);
     const appending = mails.appendBatch([{ key: 'a', value }], { ifVersions: { a: 7 } });

@@ -4,22 +4,22 @@
  * never apply to a later assignment: by then the group has moved on, and a stale seek would skip or repeat records.
  */
 import type { AssignedPartition, StartAt } from '../../protocol/index.ts';
+import type { ReaderStart } from './partition-reader.ts';
+import type { Seek } from './seeks.ts';
 
-interface Seek {
-  readonly start: StartAt;
-  readonly partition: number | undefined;
+interface EarlySeek extends Seek {
   isUsed: boolean;
 }
 
 export class EarlySeeks {
-  readonly #seeks: Seek[] = [];
+  readonly #seeks: EarlySeek[] = [];
   /** The partitions to which no seek applies anymore. */
   readonly #settled = new Set<number>();
   /** The partitions that are still to come. Undefined until the assignment is known. */
   #awaited: readonly number[] | undefined;
 
   /** Returns false if the consumer has joined. The call then cancels the early seeks that would undo it. */
-  add(start: StartAt, partition: number | undefined): boolean {
+  add({ start, partition }: Seek): boolean {
     const isEarly = this.#awaited === undefined && this.#settled.size === 0;
     if (isEarly) this.#seeks.push({ start, partition, isUsed: false });
     else if (partition === undefined) this.#seeks.length = 0;
@@ -31,7 +31,7 @@ export class EarlySeeks {
    * Returns the start of a partition that the consumer has gained, if a seek applies.
    * @param from The start of a partition without a saved position.
    */
-  take({ partition, position }: AssignedPartition, from: StartAt): StartAt | undefined {
+  take({ partition, position }: AssignedPartition, from: StartAt): ReaderStart | undefined {
     const seeks = this.#settle(partition);
     const start = seeks.at(-1)?.start;
     const isHandedOver = this.#awaited !== undefined;
@@ -43,7 +43,7 @@ export class EarlySeeks {
   }
 
   /** Returns the seeks for a partition, only once. */
-  #settle(partition: number): readonly Seek[] {
+  #settle(partition: number): readonly EarlySeek[] {
     if (this.#settled.has(partition) || this.#awaited?.includes(partition) === false) return [];
     this.#settled.add(partition);
     return this.#seeks.filter((seek) => (seek.partition ?? partition) === partition);

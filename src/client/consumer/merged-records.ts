@@ -6,9 +6,21 @@
  * Several loops over the same subscription share its records.
  */
 
-import { type CursorParts, FIELD_CHECKS, formatCursor, LogError, shown, type TopicInfo } from '../../protocol/index.ts';
+import { sleep } from '../../base/sleep.ts';
+import {
+  type CursorPart,
+  type CursorParts,
+  checkCursorPartitions,
+  FIELD_CHECKS,
+  formatCursor,
+  LogError,
+  shown,
+  type TopicInfo,
+} from '../../protocol/index.ts';
+import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { closedError } from '../connection/operation.ts';
 import { checkOptions } from '../connection/options.ts';
+import { asLogError } from '../connection/requests.ts';
 import { checkedCount } from '../connection/start-at.ts';
 import type { Decoder } from '../records/codec.ts';
 import type { RecordBatch } from '../records/decode.ts';
@@ -23,6 +35,7 @@ import type { PartitionReader, ReaderHost } from './partition-reader.ts';
 import type { Decoding } from './pending-records.ts';
 import { RecordIterator } from './record-iterator.ts';
 import type { RecordSource } from './record-source.ts';
+import type { Seek } from './seeks.ts';
 import {
   BATCH_OPTIONS,
   type BatchOptions,
@@ -50,6 +63,8 @@ export abstract class MergedRecords<V, K> implements RecordSource {
   /** The index of the reader that is checked first for the next batch, so that partitions are served round robin. */
   #turn = 0;
   #isPaused = false;
+  /** The number of running calls of checkUnread(). */
+  #checks = 0;
   #readable: ReadableStream<LogRecord<V, K>> | undefined;
 
   constructor(host: ReaderHost, topicName: string, codec: Decoder<V, K>) {
@@ -103,6 +118,47 @@ export abstract class MergedRecords<V, K> implements RecordSource {
 
   protected cursorParts(): CursorParts {
     return this.byPartition((reader) => reader.cursor);
+  }
+
+  /** @throws LogError STALE_TOKEN if the cursor has read a partition that the topic lacks. */
+  protected checkPartitions(cursor: CursorParts, { id, name, partitions }: TopicInfo): Promise<void> {
+    return checkCursorPartitions(cursor, name, partitions.length, (partition) =>
+      this.#host.requests.send({ kind: 'tail', topic: { id }, partition, level: 'any' }, 'tail'),
+    );
+  }
+
+  /**
+   * Checks the seeks to a cursor in partitions without a reader, because a restore may have removed such a partition.
+   * The subscription delivers nothing meanwhile.
+   */
+  protected async checkUnread(seeks: readonly Seek[]): Promise<void> {
+    const parts = new Map<number, CursorPart>();
+    for (const { start, partition } of seeks) {
+      if (start.kind === 'offset' && start.seen) parts.set(partition!, { offset: start.offset, seen: start.seen });
+    }
+    if (parts.size === 0) return;
+    const { directory, platform, settings } = this.#host;
+    const backoff = new Backoff(platform.random, settings.backoff);
+    this.#checks++;
+    while (!this.isClosed && this.failure === undefined) {
+      try {
+        await this.checkPartitions(parts, await directory.refresh(this.topicName));
+        break;
+      } catch (caught) {
+        const error = asLogError(caught);
+        if (!error.retriable || !settings.retries) {
+          this.fail(error);
+          break;
+        }
+        await sleep(platform.timers, retryDelayMs(backoff, error, settings));
+      }
+    }
+    this.#checks--;
+    this.onChange();
+  }
+
+  protected get isChecking(): boolean {
+    return this.#checks > 0;
   }
 
   get tokens(): ReadonlyMap<number, string> {
@@ -219,7 +275,7 @@ export abstract class MergedRecords<V, K> implements RecordSource {
   // Methods that the iterators call.
 
   mayDeliver(reader: PartitionReader): boolean {
-    return this.#isActive(reader) && this.gate?.holds(reader) !== true;
+    return this.#checks === 0 && this.#isActive(reader) && this.gate?.holds(reader) !== true;
   }
 
   #isActive({ partition }: PartitionReader): boolean {

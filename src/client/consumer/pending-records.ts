@@ -142,7 +142,8 @@ export class PendingRecords<V, K> implements Taken {
     const last = count === 0 ? undefined : this.#records[this.#at + count - 1]!;
     const term = last && this.#batches.find((batch) => last.offset < batch.nextOffset)!.term;
     const token = last && formatReadToken({ topicId, partition, offset: last.offset, term: term! });
-    return { topic: this.#decoding.topic, partition, offset, nextOffset, records, token };
+    const cursor = this.reader.cursorAt(nextOffset)!;
+    return { topic: this.#decoding.topic, partition, offset, nextOffset, cursor, records, token };
   }
 
   #endOf({ nextOffset }: ReceivedBatch): number {

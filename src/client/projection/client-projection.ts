@@ -30,11 +30,11 @@ import { HANDLED_TIMEOUT_MS_MAX, whenHandled } from '../admin/when-handled.ts';
 import { Backoff } from '../connection/backoff.ts';
 import { closedError } from '../connection/operation.ts';
 import { checkOptions, integer } from '../connection/options.ts';
+import type { Cursor, StartAt } from '../connection/start-at.ts';
 import { describeFailure, runSettings } from '../consumer/batch-runner.ts';
 import { finishedWith } from '../consumer/for-each-watch.ts';
 import { ConsumerSubscription } from '../consumer/group-subscription.ts';
 import type { OwnedPartition } from '../consumer/owned-partition.ts';
-import type { ReaderStart } from '../consumer/partition-reader.ts';
 import type { RunningBatch } from '../consumer/subscription.ts';
 import type { SubscriptionHost } from '../consumer/topic-subscription.ts';
 import type { Decoder } from '../records/codec.ts';
@@ -161,21 +161,20 @@ export class ClientProjection<V, K, T> implements Projection {
     }
   }
 
-  async #handle({ partition, records, nextOffset }: RunningBatch<V, K>): Promise<void> {
+  async #handle({ partition, records, cursor }: RunningBatch<V, K>): Promise<void> {
     const owned = this.#consumer.ownedOf(partition)!;
     const projected = records.filter(({ key, marker }) => marker === undefined || isDeletion(marker, key));
-    if (await this.#commit(owned, nextOffset, projected as readonly ProjectedRecord<V, K>[])) return;
+    if (await this.#commit(owned, cursor, projected as readonly ProjectedRecord<V, K>[])) return;
     // The seek keeps the batch from counting as handled. If the cursor cannot be loaded, the batch fails.
     await this.#align([owned]);
   }
 
   /** Steps 2 and 3. @returns false if the stored cursor is not the expected one. */
-  async #commit(owned: OwnedPartition, offset: number, records: readonly ProjectedRecord<V, K>[]): Promise<boolean> {
-    const { partition, reader } = owned;
+  async #commit(owned: OwnedPartition, to: Cursor, records: readonly ProjectedRecord<V, K>[]): Promise<boolean> {
+    const { partition } = owned;
     const place = this.#places.get(owned)!;
     const from = place.cursor;
     if (from === undefined) return false;
-    const to = formatCursor([[partition, { ...reader.cursor!, offset }]]);
     place.moves += 1;
     try {
       const tails = await this.#tailsBefore(partition);
@@ -224,7 +223,8 @@ export class ClientProjection<V, K, T> implements Projection {
     const starts = await this.#startsOf(stored);
     for (const owned of partitions.filter(isAstray)) {
       try {
-        this.#consumer.restart(owned, starts(owned.partition));
+        const start = starts(owned.partition);
+        if (canSeek(owned)) this.#consumer.seek(start, owned.partition);
         this.#places.set(owned, { cursor: stored.get(owned.partition), moves: 0 });
       } catch (error) {
         this.#consumer.fail(error as LogError);
@@ -234,7 +234,7 @@ export class ClientProjection<V, K, T> implements Projection {
   }
 
   /** Returns a function that finds the start of a partition, and throws if the projection cannot continue. */
-  async #startsOf(stored: StoredCursors): Promise<(partition: number) => ReaderStart> {
+  async #startsOf(stored: StoredCursors): Promise<(partition: number) => StartAt | Cursor> {
     const describe = (): Promise<TopicInfo> =>
       this.#host.requests.run('describeTopic', { topic: this.#topic, linearizable: true });
     const topic = await describe();
@@ -248,9 +248,9 @@ export class ClientProjection<V, K, T> implements Projection {
         throw new LogError('STALE_TOKEN', `Topic "${topic.name}" has no partition ${missing}.`, { details });
       }
       const cursor = stored.get(partition)!;
-      if (cursor !== '') return { kind: 'offset', ...parseCursor(cursor).get(partition)! };
-      if (this.#options.from === 'earliest') return { kind: 'earliest' };
-      return { kind: 'offset', offset: isWhole ? topic.partitions[partition]!.earliest : 0 };
+      if (cursor !== '') return cursor;
+      if (this.#options.from === 'earliest') return 'earliest';
+      return { offset: isWhole ? topic.partitions[partition]!.earliest : 0 };
     };
   }
 
@@ -273,7 +273,8 @@ export class ClientProjection<V, K, T> implements Projection {
       const { cursor, moves } = this.#places.get(owned)!;
       const reached = owned.reader.cursor?.offset;
       if (!isActive(owned) || cursor === undefined || moves > 0 || reached === undefined) continue;
-      if (reached > (cursor === '' ? -1 : offsetOf(cursor, owned.partition))) await this.#commit(owned, reached, []);
+      if (reached <= (cursor === '' ? -1 : offsetOf(cursor, owned.partition))) continue;
+      await this.#commit(owned, formatCursor([[owned.partition, owned.reader.cursor!]]), []);
     }
   }
 
@@ -301,6 +302,11 @@ function checkArguments<T>(options: ProjectionOptions<T>, handler: unknown): voi
 
 function isActive({ signal, isClosing }: OwnedPartition): boolean {
   return !signal.aborted && !isClosing;
+}
+
+/** During a drain or handover, a seek only takes back the running batch. */
+function canSeek(owned: OwnedPartition): boolean {
+  return isActive(owned) || (!owned.signal.aborted && owned.hasRecordInFlight);
 }
 
 function offsetOf(cursor: string, partition: number): number {

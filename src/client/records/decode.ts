@@ -11,6 +11,7 @@ import {
   shown,
 } from '../../protocol/index.ts';
 import type { ReceivedBatch } from '../connection/received-data.ts';
+import type { Cursor } from '../connection/start-at.ts';
 import { type Decoder, encodesJson } from './codec.ts';
 import { type LogRecord, withAssumedMark } from './record.ts';
 import { isPromise, SchemaError } from './schema.ts';
@@ -23,6 +24,8 @@ export interface RecordBatch<V, K = Uint8Array> {
   readonly offset: number;
   /** One past the offset of the last record. */
   readonly nextOffset: number;
+  /** The position after this batch in its partition, to store with its results and pass to seek(). */
+  readonly cursor: Cursor;
   readonly records: readonly LogRecord<V, K>[];
   /** Read token of the last record, for reads at level atLeast; undefined without records. */
   readonly token: string | undefined;

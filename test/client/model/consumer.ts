@@ -65,6 +65,8 @@ export class Consumer implements Owner {
   readonly #owned = new Map<number, Ownership>();
   readonly #notReady = new Set<number>();
   readonly #pauses = new Pauses();
+  /** The cursor of the last batch of each partition, and its offset. */
+  readonly #cursors = new Map<number, { readonly cursor: string; readonly offset: number }>();
   /** A subscription to another topic, which shares the member. */
   #other: GroupSubscription<Uint8Array> | undefined;
   readonly #isExactlyOnce: boolean;
@@ -238,7 +240,7 @@ export class Consumer implements Owner {
     }
   }
 
-  async #handle({ partition, offset, nextOffset, records }: Delivery, isInLoop = true): Promise<boolean> {
+  async #handle({ partition, offset, nextOffset, cursor, records }: Delivery, isInLoop = true): Promise<boolean> {
     const { random, check } = this.#world;
     const { name, saving, isLast } = this.plan;
     const ownership = this.#owned.get(partition)!;
@@ -248,6 +250,7 @@ export class Consumer implements Owner {
     check(mayGet, () => `${name} got ${partition}/${offset} at the wrong time`);
     for (const record of records) track.receive(record);
     ownership.unhandled.add(offset);
+    if (cursor !== undefined) this.#cursors.set(partition, { cursor, offset: nextOffset });
     await this.#work();
     if (isInLoop && this.#mustBreak) return false;
     if (!signal.aborted && (isLast || random.chance(records.length > 1 ? 0.7 : 0.2))) {
@@ -300,10 +303,12 @@ export class Consumer implements Owner {
     const { random, topic, note } = this.#world;
     const partition = random.pick([...this.#subscription.position.keys()]);
     if (partition === undefined || this.#isExactlyOnce) return;
-    const start = topic.drawStart(partition);
-    note(`${this.plan.name} seeks ${JSON.stringify(start)} in ${partition}`);
+    const stored = random.chance(0.4) ? this.#cursors.get(partition) : undefined;
+    const start = stored === undefined ? topic.drawStart(partition) : { offset: stored.offset };
+    note(`${this.plan.name} seeks ${stored?.cursor ?? JSON.stringify(start)} in ${partition}`);
     try {
-      this.#subscription.seek(start, partition);
+      if (stored === undefined) this.#subscription.seek(start, partition);
+      else this.#subscription.seek(stored.cursor);
       this.#owned.get(partition)!.seek(start);
     } catch (error) {
       // It has failed, and its loop has not noticed yet.

@@ -28,6 +28,8 @@ export class LoneReader {
   #loop: Promise<void>;
   #state: 'reading' | 'finished' | LogError = 'reading';
   readonly #pauses = new Pauses();
+  /** The first batch of each partition. */
+  readonly #cursors = new Map<number, { readonly cursor: string; readonly nextOffset: number }>();
 
   /** Nothing may be appended until started() has resolved. */
   constructor(world: World, before?: LoneReader) {
@@ -87,7 +89,7 @@ export class LoneReader {
     }
   }
 
-  async #handle({ partition, records }: Delivery): Promise<boolean> {
+  async #handle({ partition, nextOffset, cursor, records }: Delivery): Promise<boolean> {
     const { check } = this.#world;
     const track = this.#tracks.get(partition);
     check(
@@ -99,6 +101,7 @@ export class LoneReader {
       track?.receive(record);
       track?.handled.add(record.offset);
     }
+    if (cursor !== undefined && !this.#cursors.has(partition)) this.#cursors.set(partition, { cursor, nextOffset });
     await this.#work();
     return true;
   }
@@ -142,16 +145,19 @@ export class LoneReader {
     const failed = typeof state === 'object' ? state.details : undefined;
     const partition = failed?.partition ?? (random.chance(0.7) ? random.pick(known) : undefined);
     const pastError: StartAt = (state as LogError).code === 'INVALID' ? { offset: failed!.offset! + 1 } : 'earliest';
-    const start = failed === undefined ? topic.drawStart(partition) : pastError;
+    const stored = failed === undefined && random.chance(0.4) ? this.#cursors.get(partition ?? -1) : undefined;
+    const drawn = stored === undefined ? topic.drawStart(partition) : { offset: stored.nextOffset };
+    const start = failed === undefined ? drawn : pastError;
     if (partition === undefined && known.length < this.#tracks.size) return;
-    note(`the reader seeks ${JSON.stringify(start)} in ${partition ?? 'all'}`);
+    note(`the reader seeks ${stored?.cursor ?? JSON.stringify(start)} in ${partition ?? 'all'}`);
     // The other partitions continue at their position, so a second loop's records after it come again.
     for (const [other, offset] of this.#way === 'two loops' ? this.#subscription.position : []) {
       this.#startAt({ offset }, other);
     }
     for (const each of partition === undefined ? known : [partition]) this.#startAt(start, each);
     if (partition === undefined) this.#from = start;
-    this.#subscription.seek(start, partition);
+    if (stored === undefined) this.#subscription.seek(start, partition);
+    else this.#subscription.seek(stored.cursor);
     // A web stream stays closed or errored.
     if (state !== 'reading') this.#loop = this.#read(this.#way === 'readable' ? 'records' : this.#way);
   }

@@ -9,6 +9,7 @@ import {
   type Subscription,
   type Topic,
 } from '../../../src/client/index.ts';
+import { parseCursor } from '../../../src/protocol/index.ts';
 import { PARKED, TOPIC } from './topic-model.ts';
 import { sleep, someOf, type World } from './world.ts';
 
@@ -20,6 +21,8 @@ export interface Delivery {
   readonly partition: number;
   readonly offset: number;
   readonly nextOffset: number;
+  /** Only a batch has it. */
+  readonly cursor?: string;
   readonly records: readonly LogRecord<unknown, string>[];
 }
 
@@ -126,4 +129,6 @@ export function checkBatch({ check }: World, batch: Delivery, maxRecords: number
   const isInside = records.every((record) => record.offset >= offset && record.offset < nextOffset);
   const what = () => `the batch ${partition}/${offset} to ${nextOffset} has ${records.map((each) => each.offset)}`;
   check(records.length > 0 && records.length <= maxRecords && isInside, what);
+  const parts = [...parseCursor(batch.cursor)].map(([each, part]) => `${each}/${part.offset}`);
+  check(`${parts}` === `${partition}/${nextOffset}`, () => `${what()}, and the cursor ${batch.cursor}`);
 }

@@ -185,6 +185,27 @@ export const READERS: readonly Recipe[] = [
   },
   {
     ...GROUP,
+    name: 'groups.md: store cursors yourself',
+    delivery: 'once',
+    run: (app) =>
+      follow(app, blockOf(GROUPS, 'Store cursors yourself'), {
+        async loadCursor(partition: number) {
+          const cursor = app.disk.get(`cursor ${partition}`);
+          await app.work([]);
+          return cursor;
+        },
+        async commit(records: { value: Order }[], partition: number, expected: string | undefined, cursor: string) {
+          await app.work(valuesOf(records));
+          if (app.disk.get(`cursor ${partition}`) !== expected) return false;
+          app.store(valuesOf(records));
+          app.disk.set(`cursor ${partition}`, cursor);
+          await app.work([]);
+          return true;
+        },
+      }),
+  },
+  {
+    ...GROUP,
     name: 'groups.md: pipe a group through streams',
     run: (app) => follow(app, blockOf(GROUPS, 'Pipe a group through streams'), { Writable, pipeline }),
   },
