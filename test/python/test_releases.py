@@ -1,9 +1,11 @@
 """The client gets the same results from a node of the previous release as from a current one."""
 
+import asyncio
+
 import pytest
 
 import logdrive
-from logdrive import Enqueued, NewJob
+from logdrive import Enqueued, NewJob, aio
 from support.calls import create_topic, fails_with, is_settled, working
 from support.cluster import Cluster
 from support.processes import eventually
@@ -64,6 +66,41 @@ def test_a_read_continues_at_the_cursor_of_a_record(client):
     client.append_batch(topic, [1, 2])
     first, _ = client.read(topic)
     assert [record.value for record in client.read(topic, from_=first.cursor)] == [2]
+
+
+@pytest.mark.parametrize("cluster", ["node", "previous_node"])
+def test_a_read_continues_at_the_cursor_of_a_batch_only_in_its_log(request, cluster):
+    node = request.getfixturevalue(cluster)
+    with node.client() as client:
+        topic = create_topic(client, partitions=2)
+        client.append_batch(topic, [1, 2, 3], partition=1)
+        cursors = []
+        with client.subscribe(topic, group=f"{topic}-loop") as subscription:
+            batch = next(subscription.batches(max_records=2, wait_ms=5_000))
+            batch.clear()
+            cursors.append(batch.cursor)
+        for exactly_once in (False, True):
+            subscription = client.subscribe(topic, group=f"{topic}-{exactly_once}")
+
+            def handle(batch, subscription=subscription):
+                batch.records.clear()
+                cursors.append(batch.cursor)
+                subscription.drain()
+
+            subscription.run(handle, exactly_once=exactly_once, max_records=2, wait_ms=5_000)
+
+        async def first_cursor():
+            async with aio.Client(node.servers) as other, other.subscribe(topic, group=topic) as subscription:
+                return (await anext(subscription.batches(max_records=2, wait_ms=5_000))).cursor
+
+        cursors.append(asyncio.run(first_cursor()))
+        assert [[record.value for record in client.read(topic, from_=cursor)] for cursor in cursors] == [[3]] * 4
+        client.request("DELETE", f"/v1/topics/{topic}")
+        create_topic(client, name=topic, partitions=2)
+        client.append_batch(topic, [4, 5, 6], partition=1)
+        for cursor in cursors:
+            with fails_with("STALE_TOKEN"):
+                next(client.read(topic, from_=cursor))
 
 
 def test_a_cluster_below_feature_level_16_gets_no_more_partitions(previous_node, tmp_path, monkeypatch):

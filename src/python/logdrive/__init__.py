@@ -15,7 +15,7 @@ from ._control import WorkerControl
 from ._errors import LogError
 from ._jobs import Job, Reject, Retry
 from ._new_jobs import NewJob
-from ._records import EMPTY, NULL, NewRecord, Record
+from ._records import EMPTY, NULL, NewRecord, Record, RecordList
 from ._streams import Folded, StreamAck
 from ._subscription import Subscription
 from ._topics import Ack, Enqueued
@@ -38,6 +38,7 @@ __all__ = [
     "ParkIn",
     "Queue",
     "Record",
+    "RecordList",
     "Reject",
     "Retry",
     "Stream",

@@ -40,10 +40,17 @@ class Batch:
 
     def __init__(self, records: list[Record], transport: Transport, *, exactly_once: bool) -> None:
         self.records = records
+        # The handler may change the list.
+        self._last = records[-1]
         self._transport = transport
         self._is_open = exactly_once
         self._output: list[Json] = []
         self._size = 0
+
+    @property
+    def cursor(self) -> str | None:
+        """The position after this batch in its partition, to store with its results and pass as `from_`."""
+        return self._last.cursor
 
     def append(
         self,

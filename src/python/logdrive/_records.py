@@ -190,6 +190,22 @@ class Record:
         return LogError("INVALID", message, details={"offset": self.offset})
 
 
+class RecordList(list[Record]):
+    """Consecutive records of one partition, from `Subscription.batches`."""
+
+    __slots__ = ("_last",)
+
+    def __init__(self, records: Iterable[Record]) -> None:
+        super().__init__(records)
+        # The caller may change the list.
+        self._last = self[-1] if self else None
+
+    @property
+    def cursor(self) -> str | None:
+        """The position after this batch in its partition, to store with its results and pass as `from_`."""
+        return None if self._last is None else self._last.cursor
+
+
 def undecoded(record: Record) -> Record:
     """Return the same record with a value of its own."""
     return Record(record.topic, record.partition, record._fields, record._page_cursor)

@@ -12,7 +12,7 @@ from ._batches import BatchSize, batch_size
 from ._blocking import run
 from ._jobs import unfinished
 from ._member import Member, failed_earlier
-from ._records import Record
+from ._records import Record, RecordList
 
 
 class Subscription:
@@ -34,7 +34,7 @@ class Subscription:
     def __iter__(self) -> Iterator[Record]:
         return _Loop(self._items(None))
 
-    def batches(self, *, max_records: int = 1_000, wait_ms: float = 0) -> Iterator[list[Record]]:
+    def batches(self, *, max_records: int = 1_000, wait_ms: float = 0) -> Iterator[RecordList]:
         """Iterate over lists of consecutive records of one partition, instead of over records.
 
         A list has 1 to `max_records` records, and a smaller one waits up to `wait_ms` for more. It counts as handled

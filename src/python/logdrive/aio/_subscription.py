@@ -9,7 +9,7 @@ from .._batch_runner import Batch, BatchRunner
 from .._batches import BatchSize, batch_size
 from .._errors import LogError
 from .._member import Member, failed_earlier
-from .._records import Record
+from .._records import Record, RecordList
 from ._handover import Handover
 from ._tasks import wait_for_result
 
@@ -27,9 +27,9 @@ class Subscription:
         self._closing = asyncio.Event()
         #: None in a loop over records.
         self._size: BatchSize | None = None
-        self._page: Iterator[Record | list[Record]] = iter(())
+        self._page: Iterator[Record | RecordList] = iter(())
         #: A record or batch that was taken from the page, but has not reached the caller.
-        self._ready: Record | list[Record] | None = None
+        self._ready: Record | RecordList | None = None
         #: The number of the latest loop. An earlier one may be garbage collected at any time.
         self._latest_loop = 0
         self._is_in_block = False
@@ -49,7 +49,7 @@ class Subscription:
     def __aiter__(self) -> AsyncIterator[Record]:
         return _Loop(self, None)
 
-    def batches(self, *, max_records: int = 1_000, wait_ms: float = 0) -> AsyncIterator[list[Record]]:
+    def batches(self, *, max_records: int = 1_000, wait_ms: float = 0) -> AsyncIterator[RecordList]:
         """Iterate over lists of consecutive records of one partition, instead of over records.
 
         A list has 1 to `max_records` records, and a smaller one waits up to `wait_ms` for more. It counts as handled
@@ -139,7 +139,7 @@ class Subscription:
         finally:
             self._is_waiting = False
 
-    async def _receive(self) -> Record | list[Record]:
+    async def _receive(self) -> Record | RecordList:
         while not self._closing.is_set():
             item = self._ready = self._ready or next(self._page, None)
             if item is not None:
