@@ -1,29 +1,29 @@
 /**
  * Consume, transform and append exactly once. Each input partition has one output stream, and each output record names
- * the offset of its input, so one atomic append stores both the results and the position. `ifVersion` rejects the append
- * if another process was faster. Retention must keep the output longer than the input.
+ * the cursor after its page of input, so one atomic append stores both the results and the position. `ifVersion`
+ * rejects the append if another process was faster. Retention must keep the output longer than the input.
  */
 import { connect, json } from 'logdrive/client';
 
-/** Returns the version of the output stream, and the input position that belongs to that version. */
+/** Returns the etag of the output stream, and the input position that belongs to it. */
 async function checkpoint(output) {
-  const { state, version } = await output.fold((_, { source }) => ({ offset: source + 1 }), 'earliest', { complete: false });
-  return { from: state, version };
+  const { state, etag } = await output.fold((_, { source }) => source, 'earliest', { complete: false });
+  return { from: state, etag };
 }
 
 /** Processes a partition up to its tail. `transform` may run twice for a record, but only one result is stored. */
 export async function transformPartition(input, partition, output, transform) {
-  let { from, version } = await checkpoint(output);
+  let { from, etag } = await checkpoint(output);
   for (;;) {
-    const { records, nextOffset } = await input.read({ partition, from, maxRecords: 100 });
+    const { records, cursor } = await input.read({ partition, from, maxRecords: 100 });
     if (records.length === 0) return;
-    const results = records.map(({ offset, value }) => ({ source: offset, result: transform(value) }));
-    const ack = await output.appendBatch(results, { ifVersion: version }).catch((error) => {
+    const results = records.map(({ value }) => ({ source: cursor, result: transform(value) }));
+    const ack = await output.appendBatch(results, { ifVersion: etag }).catch((error) => {
       if (error.code !== 'VERSION_CONFLICT') throw error;
     });
-    // After a conflict, or an ack without an offset, only the stream knows its version.
-    if (ack?.offset === undefined) ({ from, version } = await checkpoint(output));
-    else [from, version] = [{ offset: nextOffset }, ack.offset];
+    // After a conflict, or an ack without an etag, only the stream knows its etag.
+    if (ack?.etag === undefined) ({ from, etag } = await checkpoint(output));
+    else [from, etag] = [cursor, ack.etag];
   }
 }
 

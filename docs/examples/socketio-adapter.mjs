@@ -38,6 +38,7 @@ class LogdriveAdapter extends ClusterAdapterWithHeartbeat {
   #start;
   /** The last record that was read. */
   #position;
+  #cursor;
   #history = [];
   /** The history is complete behind this offset. */
   #since = 0;
@@ -62,7 +63,21 @@ class LogdriveAdapter extends ClusterAdapterWithHeartbeat {
     this.#repeat(async (signal) => {
       for await (const { value } of this.#log.topic.stream(`server/${this.uid}`).read({ signal })) this.#handle(value);
     });
-    this.#repeat((signal) => this.#follow(signal));
+    this.#repeat((signal) => this.#follow(signal).catch((error) => this.#returnToFork(error)));
+  }
+
+  /** After a restore, new events reuse the offsets of lost ones. A client that names such an offset cannot recover. */
+  #returnToFork(error) {
+    if (error.code === 'STALE_TOKEN') {
+      const { resumeFrom, resumeOffset = 0 } = error.details;
+      this.#since = Math.max(this.#since, this.#position + 1 || 0);
+      this.#history = [];
+      this.#start = Math.min(this.#start, resumeOffset - 1);
+      this.#position = resumeOffset > 0 ? resumeOffset - 1 : undefined;
+      this.#cursor = resumeFrom;
+      this.#onReady();
+    }
+    throw error;
   }
 
   async #follow(signal) {
@@ -75,12 +90,14 @@ class LogdriveAdapter extends ClusterAdapterWithHeartbeat {
       this.#position = this.#since || undefined;
       this.publish({ type: MessageType.HEARTBEAT });
     }
-    const records = this.#log.topic.stream(this.nsp.name).read({ after: this.#position, signal });
+    const place = this.#cursor === undefined ? { after: this.#position } : { from: this.#cursor };
+    const records = this.#log.topic.stream(this.nsp.name).read({ ...place, signal });
     for await (const { value, offset } of records) {
       // A socket that comes back has got what it missed, and is connected in the next turn.
       if (this.#isRestoring) await nextTurn();
       this.#isRestoring = false;
       this.#position = offset;
+      this.#cursor = records.cursor;
       this.#remember(value, offset);
       if (offset > this.#start) this.#handle(value, offset);
       else if (offset === this.#start) this.#onReady();
@@ -95,8 +112,10 @@ class LogdriveAdapter extends ClusterAdapterWithHeartbeat {
       } catch (error) {
         if (signal.aborted) return;
         // Retention has removed the oldest events.
-        if (error.code === 'TRIMMED') this.#since = this.#position = error.details.earliest - 1;
-        else this.#log.onError(error);
+        if (error.code === 'TRIMMED') {
+          this.#since = this.#position = error.details.earliest - 1;
+          this.#cursor = undefined;
+        } else this.#log.onError(error);
         await sleep(error.code === 'TRIMMED' ? 0 : 1_000);
       }
     }
@@ -238,7 +257,7 @@ class LogdriveAdapter extends ClusterAdapterWithHeartbeat {
     const { packet, opts, requestId } = data;
     if (requestId !== undefined || packet.id !== undefined || opts.flags?.volatile) return;
     this.#history.push({ offset, opts, data: [...packet.data, String(offset)] });
-    if (this.#history.length > HISTORY) this.#since = this.#history.shift().offset;
+    if (this.#history.length > HISTORY) this.#since = Math.max(this.#since, this.#history.shift().offset);
   }
 }
 

@@ -43,6 +43,23 @@ test('resumes after a crash, and stores one result when several processes compet
   expect(await resultsOf(output)).toEqual(IDS);
 });
 
+test('stops if its input is another log', async () => {
+  const { transformPartition } = await import(EXAMPLE);
+  await using broker = await testBroker();
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'out', streams: true });
+  const output = client.topic('out', json<{ result: unknown }>()).stream('0');
+  async function transformNew(values: readonly number[]): Promise<void> {
+    await client.admin.createTopic({ name: 'in' });
+    await client.topic('in', json()).appendBatch(values.map((value) => ({ value })));
+    await transformPartition(client.topic('in', json()), 0, output, (id: number) => id);
+  }
+  await transformNew([1]);
+  await client.admin.deleteTopic('in');
+  await expect(transformNew([2, 3])).rejects.toMatchObject({ code: 'STALE_TOKEN' });
+  expect(await resultsOf(output)).toEqual([1]);
+});
+
 test('runs as a program, and a second run appends nothing', async () => {
   await using broker = await testBroker({ listen: true });
   const client = broker.client();

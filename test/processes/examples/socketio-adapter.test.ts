@@ -2,12 +2,14 @@
 import { once } from 'node:events';
 import { resolve } from 'node:path';
 import { Server } from 'socket.io';
+import { MessageType } from 'socket.io-adapter';
 import { io as connect, type Socket } from 'socket.io-client';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import type { Client } from '../../../src/client/index.ts';
+import { type Client, json } from '../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { freePorts } from '../../support/free-ports.ts';
+import { Scene } from '../../tools/backup/support/scene.ts';
 
 let broker: TestBroker;
 const clients: Client[] = [];
@@ -126,4 +128,36 @@ test('an event that is too large for a record is reported, and the next one is s
   await eventually(() => seen[0]!.length > 0, { what: 'the small one' });
   expect(eventsOf(0)).toEqual([['small']]);
   expect(errors.splice(0)).toEqual([expect.objectContaining({ code: 'TOO_LARGE' })]);
+});
+
+test('a server that outlives a restore delivers the events at the reused offsets', async () => {
+  await using scene = await Scene.startOneCluster();
+  const { createAdapter } = await import(resolve('docs/examples/socketio-adapter.mjs'));
+  const [port] = await freePorts(1);
+  const codes: unknown[] = [];
+  const adapter = await createAdapter(scene.source, { onError: ({ code }: { code: string }) => codes.push(code) });
+  const server = new Server(port, { adapter });
+  const socket = connect(`http://127.0.0.1:${port}`);
+  try {
+    const got: string[] = [];
+    socket.onAny((event) => got.push(event));
+    await once(socket as never, 'connect');
+    await scene.save();
+    for (const event of ['lost 1', 'lost 2']) server.emit(event);
+    await eventually(() => got.length === 2, { what: 'the events after the backup' });
+    await scene.target.admin.deleteTopic('socket.io');
+    await scene.restore();
+    const events = ['new 1', 'new 2', 'new 3'];
+    const messages = events.map((event) => {
+      const data = { packet: { type: 2, data: [event] }, opts: { rooms: [], except: [], flags: {} } };
+      return { uid: 'other', nsp: '/', type: MessageType.BROADCAST, data };
+    });
+    await scene.target.topic('socket.io', json()).stream('/').appendBatch(messages);
+    await eventually(() => got.includes('new 3'), { what: 'the events after the restore' });
+    expect(got).toEqual(['lost 1', 'lost 2', ...events]);
+    expect(codes).toContain('STALE_TOKEN');
+  } finally {
+    socket.close();
+    await server.close();
+  }
 });
