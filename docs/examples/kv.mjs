@@ -11,9 +11,9 @@ export async function replicatedMap(client, name) {
 
   async function read(stream) {
     const step = ({ count }, value) => ({ value, count: count + 1 });
-    const { state, version } = await stream.fold(step, { value: undefined, count: 0 });
+    const { state, version, etag } = await stream.fold(step, { value: undefined, count: 0 });
     if (state.count > OLD_VALUES_MAX) await stream.trim(version);
-    return { value: state.value, version };
+    return { value: state.value, etag };
   }
 
   return {
@@ -27,7 +27,7 @@ export async function replicatedMap(client, name) {
         const present = await read(stream);
         if (!isDeepStrictEqual(present.value, expected)) return false;
         try {
-          await stream.append(value, { ifVersion: present.version });
+          await stream.append(value, { ifVersion: present.etag });
           return true;
         } catch (error) {
           if (error.code !== 'VERSION_CONFLICT') throw error; // another one was faster: look again

@@ -32,8 +32,8 @@ export function createResumableStreamContext({ client, topic = 'answers', waitUn
     });
     return client.topic(topic, json()).stream(id);
   };
-  const begin = async (stream, version, makeStream) => {
-    const writing = write(stream, version, await makeStream()).catch(onError);
+  const begin = async (stream, etag, makeStream) => {
+    const writing = write(stream, etag, await makeStream()).catch(onError);
     waitUntil?.(writing);
   };
 
@@ -41,15 +41,15 @@ export function createResumableStreamContext({ client, topic = 'answers', waitUn
     /** Returns the text from its start. If no process writes it, this one does. */
     async resumableStream(id, makeStream, skipCharacters) {
       const stream = await open(id);
-      const version = await claim(stream);
-      if (version !== undefined) await begin(stream, version, makeStream);
+      const etag = await claim(stream);
+      if (etag !== undefined) await begin(stream, etag, makeStream);
       return textOf(stream, skipCharacters);
     },
     /** @throws VERSION_CONFLICT or CLOSED_STREAM if the text exists */
     async createNewResumableStream(id, makeStream, skipCharacters) {
       const stream = await open(id);
-      const { offset } = await stream.append('', { ifVersion: 'new' });
-      await begin(stream, offset, makeStream);
+      const { etag } = await stream.append('', { ifVersion: 'new' });
+      await begin(stream, etag, makeStream);
       return textOf(stream, skipCharacters);
     },
     /** Also returns a text that is complete; undefined: there is none. */
@@ -69,17 +69,17 @@ export function createResumableStreamContext({ client, topic = 'answers', waitUn
   };
 }
 
-/** Makes this process the writer, and returns the version to go on from. Undefined: there is one, or all is written. */
+/** Makes this process the writer, and returns the etag to go on from. Undefined: there is one, or all is written. */
 async function claim(stream) {
   for (;;) {
     const info = await infoOf(stream);
     if (info?.isClosed) return undefined;
     try {
-      if (info === undefined) return (await stream.append('', { ifVersion: 'new' })).offset;
+      if (info === undefined) return (await stream.append('', { ifVersion: 'new' })).etag;
       const next = await nextOf(stream, info.version);
       if (next === undefined) {
         // Several processes may come here. One takes over.
-        await stream.append(TAKEN_OVER, { ifVersion: info.version });
+        await stream.append(TAKEN_OVER, { ifVersion: info.etag });
         await stream.delete();
       } else if (!next.done && next.value.value !== TAKEN_OVER) return undefined;
     } catch (error) {
@@ -100,19 +100,19 @@ async function nextOf(stream, version) {
   }
 }
 
-/** Each append names the version that the last one made. So it fails if another process has taken over. */
-async function write(stream, version, source) {
+/** Each append names the etag that the last one made. So it fails if another process has taken over. */
+async function write(stream, etag, source) {
   const reader = source.getReader();
   const read = () => reader.read().catch((error) => ({ done: true, error }));
   const append = async (value, close = false) => {
-    version = (await stream.append(value, { ifVersion: version, close })).offset;
+    etag = (await stream.append(value, { ifVersion: etag, close })).etag;
   };
   try {
     for (let next = read(); ; ) {
       const chunk = await within(SIGN_MS, next);
       if (chunk === undefined) await append('');
       else if (chunk.error !== undefined) {
-        await stream.appendBatch([], { ifVersion: version, close: true });
+        await stream.appendBatch([], { ifVersion: etag, close: true });
         throw chunk.error;
       } else if (chunk.done) return await append(null, true);
       else {

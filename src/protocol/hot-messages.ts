@@ -49,16 +49,17 @@ const PRODUCER: Part<ProducerTuple> = {
 
 const append: ByHand<AppendMessage> = {
   members: ['requestId', 'topic', 'partition', 'producer', 'redirect', 'timeoutMs', 'placedBy', 'isCompared'],
-  hasOthers: ({ ifVersion, ifVersions, isAnywhere, mirrorEpoch, job, isJobList, isMerged, plainBytes, appendTimes }) =>
-    (appendTimes ??
-      ifVersion ??
-      ifVersions ??
-      isAnywhere ??
-      mirrorEpoch ??
-      job ??
-      isJobList ??
-      isMerged ??
-      plainBytes) !== undefined,
+  hasOthers: (message) =>
+    (message.appendTimes ??
+      message.ifVersion ??
+      message.ifVersions ??
+      message.ifEtags ??
+      message.isAnywhere ??
+      message.mirrorEpoch ??
+      message.job ??
+      message.isJobList ??
+      message.isMerged ??
+      message.plainBytes) !== undefined,
   write(writer, { requestId, topic, partition, producer, redirect, timeoutMs }) {
     const { name, id } = checkedTopic(topic);
     if (requestId !== 0) writer.tag(0x08).uint64(requestId);
@@ -115,8 +116,8 @@ const append: ByHand<AppendMessage> = {
 
 const ack: ByHand<AckMessage> = {
   members: ['requestId', 'topicId', 'partition', 'baseOffset', 'recordCount', 'term', 'appendTimeMs', 'duplicate'],
-  hasOthers: ({ partly, throttleMs, dueMs, jobId, jobs }) =>
-    (partly ?? throttleMs ?? dueMs ?? jobId ?? jobs) !== undefined,
+  hasOthers: ({ partly, throttleMs, dueMs, jobId, jobs, timeline }) =>
+    (partly ?? throttleMs ?? dueMs ?? jobId ?? jobs ?? timeline) !== undefined,
   write(writer, { requestId, topicId, partition, baseOffset, recordCount, term, appendTimeMs, duplicate }) {
     if (requestId !== 0) writer.tag(0x08).uint64(requestId);
     if (topicId !== 0) writer.tag(0x10).uint64(topicId);

@@ -10,6 +10,7 @@ export * from './bytes.ts';
 export * from './crc32c.ts';
 export * from './cursor.ts';
 export * from './errors.ts';
+export * from './etags.ts';
 export * from './exact-json.ts';
 export { DETAIL_TYPES, errorOf, type Failure, failureOf, shownDetails } from './failure.ts';
 export { FEATURE_LEVEL } from './feature-level.ts';

@@ -5,6 +5,7 @@
  *   cluster-topic [. cluster-timeline . first offset]...        a cluster is the hash of its id
  */
 import { LogError } from './errors.ts';
+import { type Etag, etagOf, versionIn } from './etags.ts';
 import {
   followsLoss,
   forkOf,
@@ -12,6 +13,7 @@ import {
   isSameTimeline,
   type Timeline,
   type TopicIdentity,
+  timelineAt,
   timelinesOf,
 } from './timelines.ts';
 import { clusterHashOf } from './topic-id.ts';
@@ -36,6 +38,24 @@ export function lineageOf(topic: TopicIdentity, partition: number, clusterId: st
 /** Whether two lineages are of one topic in one cluster. Terms can be compared only then. */
 export function isSameLog(a: string, b: string): boolean {
   return a.split('.', 1)[0] === b.split('.', 1)[0];
+}
+
+/**
+ * The number of the timeline in which the record at an offset was appended. For a record before the listed timelines,
+ * it is the oldest of them, which has inherited that record and so identifies it too.
+ */
+export function timelineNumberAt(lineage: string, offset: number): number {
+  return timelineAt(parse(lineage), 0, offset).number;
+}
+
+/** The entity tag of the record at an offset of this log. */
+export function etagIn(lineage: string, offset: number): Etag {
+  return etagOf(timelineNumberAt(lineage, offset), offset);
+}
+
+/** Whether a condition is a bare version, or the tag that this log has at its offset. */
+export function isOfLineage(condition: number | Etag, lineage: string): boolean {
+  return typeof condition === 'number' || condition === etagIn(lineage, versionIn(condition));
 }
 
 /** Whether the last timeline of a lineage follows an accepted loss that the `known` lineage lacks. */

@@ -1,22 +1,52 @@
 /**
- * The option `ifVersions` of a batch, for clients and HTTP. Each condition names its stream by a record of the batch,
- * so a caller learns only the versions of streams to which it may append.
+ * The options `ifVersion` and `ifVersions`, for clients and HTTP. Each condition of a batch names its stream by a
+ * record of the batch, so a caller learns only the versions of streams to which it may append.
  */
 import { LogError, shown } from './errors.ts';
+import { checkedVersion, type Etag, isEtag, type VersionOrEtag, versionIn } from './etags.ts';
 import { STREAM_NAME_BYTES_MAX } from './limits.ts';
+import type { AppendMessage } from './messages.ts';
 import type { ValueTypes } from './values.ts';
 
 /** The index of a stream's first record in the batch, and the version that the stream must have. */
 export type RecordVersion = ValueTypes['versions'][number];
 
+/** Like RecordVersion, but the version may be an entity tag. */
+export type RecordCondition = readonly [record: number, version: VersionOrEtag];
+/** The condition of one stream, or those of several. */
+export type StreamConditions = VersionOrEtag | readonly RecordCondition[];
+
+type ConditionFields = Pick<AppendMessage, 'ifVersion' | 'ifVersions' | 'ifEtags'>;
+
 export interface BatchCondition {
-  readonly versions: readonly RecordVersion[];
+  readonly versions: readonly RecordCondition[];
   /** The number of streams in the batch, with or without a condition. */
   readonly streams: number;
 }
 
 const CONDITIONS_MAX = 1_000;
 const NAMES = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+
+/** The fields of an APPEND with these conditions. */
+export function conditionFieldsOf(conditions: StreamConditions): ConditionFields {
+  const isList = typeof conditions === 'object';
+  const all = isList ? conditions.map(([, version]) => version) : [conditions];
+  const ifEtags = all.some(isEtag) ? all.map((version) => (isEtag(version) ? version : '')) : undefined;
+  const bare = (version: VersionOrEtag): number | 'new' => (version === 'new' ? version : versionIn(version));
+  if (!isList) return { ifVersion: bare(conditions), ifEtags };
+  return { ifVersions: conditions.map(([record, version]) => [record, bare(version)]), ifEtags };
+}
+
+/** The conditions of an APPEND. If its fields contradict each other, it gets an empty list, which a node refuses. */
+export function conditionsIn({ ifVersion, ifVersions, ifEtags }: ConditionFields): StreamConditions | undefined {
+  if (ifVersions?.length && ifVersion !== undefined) return [];
+  if (!ifEtags?.length) return ifVersions?.length ? ifVersions : ifVersion;
+  const list = ifVersion === undefined ? (ifVersions ?? []) : [[0, ifVersion] as const];
+  const fits = (etag: string, at: number): boolean => etag === '' || (isEtag(etag) && versionIn(etag) === list[at]![1]);
+  if (ifEtags.length !== list.length || !ifEtags.every(fits)) return [];
+  const tagged = list.map(([record, version], at): RecordCondition => [record, (ifEtags[at] as Etag) || version]);
+  return ifVersion === undefined ? tagged : tagged[0]![1];
+}
 
 /** @throws LogError INVALID */
 export function batchConditionOf(
@@ -38,13 +68,12 @@ export function batchConditionOf(
     }
     if (!firstRecords.has(name)) firstRecords.set(name, at);
   }
-  const versions = entries.map(([name, version]): RecordVersion => {
+  const versions = entries.map(([name, version]): RecordCondition => {
     const record = firstRecords.get(name);
     if (record === undefined) {
       throw new LogError('INVALID', `ifVersions names the stream ${shown(name)}, but the batch has no record for it.`);
     }
-    if (version === 'new' || (Number.isSafeInteger(version) && version >= 0)) return [record, version];
-    throw new LogError('INVALID', `The version of stream ${shown(name)} is an offset or "new", not ${shown(version)}.`);
+    return [record, checkedVersion(version, `The version of stream ${shown(name)}`)];
   });
   return { versions: versions.sort(([a], [b]) => a - b), streams: firstRecords.size };
 }

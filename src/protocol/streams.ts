@@ -89,6 +89,8 @@ export interface StreamInfo {
   readonly partition: number;
   /** The offset of its last record. */
   readonly version: number;
+  /** The version as an entity tag, for `ifVersion`. It is `'new'` if the stream is deleted. */
+  readonly etag: string;
   readonly isClosed: boolean;
   /** The number of readable records. */
   readonly records: number;
@@ -109,6 +111,8 @@ export type HeaderTexts = Readonly<Record<string, string>>;
 /** Where a stream begins and ends, and what its first and its last record say beside their values. */
 export interface StreamEnds {
   readonly partition: number;
+  /** The lineage of the partition, from which the entity tags of the stream follow. */
+  readonly lineage: string;
   /** The offset of its first record. Without a create marker, it may move forward once trimmed records are erased. */
   readonly began: number;
   /** The offset of the first record that the stream ever had, if `began` has moved past it. */
@@ -125,7 +129,7 @@ export interface StreamEnds {
   readonly nowMs: number;
 }
 
-export interface ListedStream extends Omit<StreamInfo, 'records' | 'earliest' | 'isDeleted' | 'erased'> {
+export interface ListedStream extends Omit<StreamInfo, 'etag' | 'records' | 'earliest' | 'isDeleted' | 'erased'> {
   /** When its last record was appended, in ms since the epoch. */
   readonly writtenAtMs: number;
 }

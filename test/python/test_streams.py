@@ -165,6 +165,22 @@ def test_several_streams_change_together(client, topic):
     assert values(client.stream(shows, "a").read(follow=False)) == [1]
 
 
+def test_an_etag_is_a_condition(client, topic):
+    stream = client.stream(topic, "tagged")
+    ack = stream.append(1, if_version=stream.fold(operator.add, 0).etag)
+    folded = stream.fold(operator.add, 0)
+    assert folded.etag == ack.etag
+    assert stream.fold(operator.add, 0, from_=Folded(1, folded.version, folded.cursor)).etag == ack.etag
+    other = f"1-{ack.version}"
+    with fails_with("VERSION_CONFLICT"):
+        stream.append(2, if_version=other)
+    with fails_with("VERSION_CONFLICT"):
+        client.append_batch(topic, [2], key="tagged", if_versions={"tagged": other})
+    with fails_with("VERSION_CONFLICT"):
+        stream.close(if_version=other)
+    stream.delete(if_version=stream.append(2, if_version=ack.etag).etag)
+
+
 def test_a_fold_continues_from_a_snapshot(client, topic):
     stream = client.stream(topic, "sum")
     assert stream.fold(operator.add, 0) == Folded(0, "new")

@@ -11,6 +11,9 @@ import { handWorld, until } from './support/world.ts';
 beforeEach(openUsual);
 afterEach(closeAll);
 
+/** The event id after these offsets of the partitions from 0 on. */
+const idAt = (...offsets: number[]): string => offsets.map((offset, at) => `${at}.${offset}.3.0000000a-1`).join('~');
+
 interface Event {
   readonly type: string;
   readonly id: string | undefined;
@@ -87,11 +90,11 @@ test('records are delivered as they are appended, each with its offset and resum
   await append([{ value: 'three' }, { valueBase64: '/w==' }]);
   await until('all', () => stream.events().length === 3);
   expect(stream.events()).toMatchObject([
-    { type: 'message', id: '1:1', data: { partition: 0, offset: 0, key: 'k', value: 'one\ntwo', timestamp: 7 } },
-    { type: 'message', id: '1:2', data: { partition: 0, offset: 1, key: null, value: 'three', headers: {} } },
-    { type: 'message', id: '1:3', data: { partition: 0, offset: 2, valueBase64: '/w==' } },
+    { type: 'message', id: idAt(1), data: { partition: 0, offset: 0, key: 'k', value: 'one\ntwo', timestamp: 7 } },
+    { type: 'message', id: idAt(2), data: { partition: 0, offset: 1, key: null, value: 'three', headers: {} } },
+    { type: 'message', id: idAt(3), data: { partition: 0, offset: 2, valueBase64: '/w==' } },
   ]);
-  expect(stream.text.startsWith('id: 1:0\nretry: 1000\n\n')).toBe(true);
+  expect(stream.text.startsWith(`id: ${idAt(0)}\nretry: 1000\n\n`)).toBe(true);
   stream.close();
   await until('the reader to be closed', () => listener.broker.openReaders === 0);
 });
@@ -118,13 +121,13 @@ test('all partitions come in one stream, or the one that is named; an event has 
   const all = await listen('/v1/topics/wide/records');
   await until('three', () => all.events().length === 3);
   expect(new Set(all.events().map(({ data }) => data.partition))).toEqual(new Set([0, 1, 2]));
-  expect(all.events().at(-1)?.id).toBe('2:1,1,1');
+  expect(all.events().at(-1)?.id).toBe(idAt(1, 1, 1));
   const resumed = await listen('/v1/topics/wide/records', { 'last-event-id': '2:1,0,1' });
   await until('one', () => resumed.events().length === 1);
-  expect(resumed.events()).toMatchObject([{ id: '2:1,1,1', data: { partition: 1 } }]);
+  expect(resumed.events()).toMatchObject([{ id: idAt(1, 1, 1), data: { partition: 1 } }]);
   const one = await listen('/v1/topics/wide/records?partition=2&offset=0');
   await until('one', () => one.events().length === 1);
-  expect(one.events()).toMatchObject([{ id: '2:1', data: { partition: 2 } }]);
+  expect(one.events()).toMatchObject([{ id: '2.1.3.0000000a-1', data: { partition: 2 } }]);
 });
 
 test('a stream of all partitions ends when one is added, and continues with all of them', async () => {
@@ -150,7 +153,7 @@ test('a stream of all partitions ends when one is added, and continues with all 
   });
   // The partitions of the fake broker are one log.
   await until('the record of the new partition', () => second.events().length === 1);
-  expect(second.events()).toMatchObject([{ id: '1:1,1', data: { partition: 1, value: 'a' } }]);
+  expect(second.events()).toMatchObject([{ id: idAt(1, 1), data: { partition: 1, value: 'a' } }]);
 });
 
 describe('a stream is refused', () => {
@@ -221,7 +224,7 @@ test('an undecodable batch becomes an event, and later records are delivered', a
   expect(stream.events()).toMatchObject([
     { data: { value: 'a' } },
     { type: 'problem', data: { code: 'INVALID', offset: 1 } },
-    { id: '1:3', data: { value: 'c' } },
+    { id: idAt(3), data: { value: 'c' } },
   ]);
 });
 
@@ -300,7 +303,7 @@ test("the position of an idle stream's client advances, so that retention does n
   [topic.tail, own.broker.restsAt] = [10, 10];
   world.time.advance(15_000);
   // No event, but EventSource sends it as Last-Event-ID when it connects again.
-  await until('an id', () => stream.text.endsWith('\n\nid: 9\n\n'));
+  await until('an id', () => stream.text.endsWith(`\n\nid: ${idAt(10)}\n\n`));
   own.broker.isStranded = true;
   world.time.advance(15_000);
   await until('the end', () => stream.isOver);

@@ -118,7 +118,7 @@ describe('as events', () => {
     const text = events.text();
     await post(at, 'b');
     await post(`${at}?close=true`, 'c');
-    const ids = [...(await text).matchAll(/^id: (\d+)$/gm)].map(([, id]) => id);
+    const ids = [...(await text).matchAll(/^id: (.+)$/gm)].map(([, id]) => id);
     expect([...(await text).matchAll(/"value":"(\w)"/g)].map(([, value]) => value)).toEqual(['a', 'b', 'c']);
     expect(await text).toContain('event: close');
     expect(await (await follow(at, String(json.version))).text()).not.toContain('"value":"a"');

@@ -1,6 +1,7 @@
 /** Responses with server-sent events share their text at the tail, as far as their event ids are the same. */
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { LocalReader } from '../../src/broker/reads/readers.ts';
+import { parseCursor } from '../../src/protocol/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { closeAll, closeLater } from './support/closing.ts';
 import { call, node, startNode } from './support/real-node.ts';
@@ -29,6 +30,8 @@ async function listen(path: string): Promise<{ text: string; isOver: boolean }> 
 const fieldsOf = (text: string, name: string): string[] =>
   [...text.matchAll(new RegExp(`^${name}: (.*)$`, 'gm'))].map(([, value]) => value!);
 
+const offsetsIn = (id: string): string => [...parseCursor(id).values()].map(({ offset }) => offset).join();
+
 /** Opens two responses for each path, and returns what `append` makes them send. */
 async function eventsOf(paths: readonly string[], append: () => Promise<unknown>) {
   const responses = await Promise.all([...paths, ...paths].map(listen));
@@ -37,7 +40,7 @@ async function eventsOf(paths: readonly string[], append: () => Promise<unknown>
   return responses;
 }
 
-test('responses with other partitions or with cursors get their own ids', async () => {
+test('responses with other partitions get their own ids', async () => {
   const paths = ['partition=0&offset=latest', 'offset=latest', 'from=latest'].map(
     (query) => `/v1/topics/feed/records?${query}`,
   );
@@ -48,10 +51,9 @@ test('responses with other partitions or with cursors get their own ids', async 
   const ownReads = vi.spyOn(LocalReader.prototype, 'next');
   const shared = await eventsOf(paths, append);
   expect(ownReads).not.toHaveBeenCalled();
-  const [one, both, cursors, ...twins] = shared.map(({ text }) =>
-    fieldsOf(text, 'id').map((id) => id.replace(/^\d+:/, '')),
-  );
-  expect([one, both]).toEqual([
+  const [one, both, cursors, ...twins] = shared.map(({ text }) => fieldsOf(text, 'id'));
+  expect(cursors).toEqual(both);
+  expect([one!.map(offsetsIn), both!.map(offsetsIn)]).toEqual([
     ['0', '1', '2', '3'],
     ['0,0', '1,0', '2,0', '3,0'],
   ]);
@@ -73,6 +75,6 @@ test('every response of a stream ends with its close', async () => {
     expect(fieldsOf(text, 'data').map((data) => JSON.parse(data).value)).toEqual(['a', 'last', undefined]);
     expect(fieldsOf(text, 'event')).toEqual(['close']);
   }
-  expect(fieldsOf(responses[0]!.text, 'id')).toEqual(['0', '1', '2']);
-  expect(fieldsOf(responses[1]!.text, 'id').some((id) => /^\d+$/.test(id))).toBe(false);
+  expect(fieldsOf(responses[0]!.text, 'id').map(offsetsIn)).toEqual(['1', '2', '3']);
+  expect(fieldsOf(responses[1]!.text, 'id').map(offsetsIn)).toEqual(['0', '1', '2', '3']);
 });

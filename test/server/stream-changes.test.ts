@@ -29,12 +29,12 @@ test('an EventSource ends after the event delete, even when the name is in use a
     fetch(node.httpUrl + STREAM + query, { headers: { accept: 'text/event-stream', ...headers } });
   const events = await follow('');
   await call(`DELETE ${STREAM}`);
-  const id = /id: (\d+)\nevent: delete/.exec(await events.text())![1];
+  const id = /id: (.+)\nevent: delete/.exec(await events.text())![1];
   expect((await follow('', { 'last-event-id': id })).status).toBe(204);
   await fetch(`${node.httpUrl}${STREAM}?close=true`, { method: 'POST', body: 'new' });
   expect((await follow('', { 'last-event-id': id })).status).toBe(204);
   // A program may ask for the next stream of that name.
-  expect(await (await follow(`?after=${id}`)).text()).toContain('"new"');
+  expect(await (await follow(`?after=${Number(id!.split('.')[1]) - 1}`)).text()).toContain('"new"');
 });
 
 test('a reader that was away while its stream was deleted and created again learns of the deletion', async () => {

@@ -17,25 +17,34 @@ import type { TimerHandle } from '../../base/env.ts';
 import { LazyTimers } from '../../base/lazy-timers.ts';
 import { sleep } from '../../base/sleep.ts';
 import { type AnswerOf, ask, type CallOf } from '../../cluster/index.ts';
-import type { CatalogTopic } from '../../machines/index.ts';
+import type { Catalog, CatalogTopic } from '../../machines/index.ts';
 import type { NodeContext, Route } from '../../node/index.ts';
-import { crc32c, isWorthKeeping, type Partition, type ShortSequence } from '../../partition/index.ts';
+import {
+  crc32c,
+  isWorthKeeping,
+  type Partition,
+  type ShortSequence,
+  type WantedVersion,
+} from '../../partition/index.ts';
 import { arrivalOf, codecIn, withHeaderOf } from '../../protocol/compressed-batch.ts';
 import { type CopiedHeader, checkCopiedBatch, offsetsIn } from '../../protocol/copied-batch.ts';
-import { STREAM_VERSIONS_LEVEL } from '../../protocol/feature-level.ts';
+import { ETAGS_LEVEL, STREAM_VERSIONS_LEVEL } from '../../protocol/feature-level.ts';
 import { type AnyBatch, copyOf, HollowBatch, headOf, wholeOf, withWholeBatch } from '../../protocol/hollow-batch.ts';
 import {
   APPEND_TIMEOUT_MS,
   type BatchHeader,
   checkProducedBatch,
   LogError,
+  lastOffsetOf,
   mayShareSlab,
   type ProducerTuple,
   readBatchHeader,
   STORED_BATCH_BYTES_MAX,
+  withLostRecord,
 } from '../../protocol/index.ts';
+import { lineageOf, timelineNumberAt } from '../../protocol/lineage.ts';
 import { isOutdatedCount } from '../../protocol/refusals.ts';
-import type { RecordVersion } from '../../protocol/stream-versions.ts';
+import type { RecordCondition } from '../../protocol/stream-versions.ts';
 import type { AppendRequest, AppendResult, Caller } from '../api.ts';
 import { expectAppender, expectTimes, keptTimesOf } from '../copies/mirrored-topic.ts';
 import { asUnknown, failAsUnknown, isLeaderLost } from '../leaders/leader-requests.ts';
@@ -46,6 +55,7 @@ import type { Admission } from './admission.ts';
 import { answerOf, withoutStreams } from './append-errors.ts';
 import { AppendTurns, type Turn } from './append-turns.ts';
 import { isClusterProducer } from './cluster-producers.ts';
+import { answeredLineage, hasEtag, partsOf, withoutEtags } from './etag-check.ts';
 import { type JobAppend, type JobGate, mayHaveMarks, mayHaveOptions } from './job-appends.ts';
 import { type AdmittedAppend, MergedAppends } from './merged-appends.ts';
 import {
@@ -118,7 +128,7 @@ export class Produce {
   /** @param reserved The result of takeTurn(). */
   append(given: AppendRequest<AnyBatch>, caller: Caller, reserved?: Turn): Promise<AppendResult> {
     return new Promise((resolve, reject) => {
-      const { env, routes, admission, scheduler } = this.#parts;
+      const { env, host, routes, admission, scheduler } = this.#parts;
       const route = routes.partition(given.topic, given.partition);
       const request = this.#needsRecords(given, route.topic) ? withWholeBatch(given) : given;
       const checked = this.#check(request, route, caller);
@@ -136,11 +146,11 @@ export class Produce {
         admittedMs: env.clock.monotonicMs(),
         onAnswer: (answer) => {
           this.#release(append);
-          resolve(resultOf(append, answer));
+          resolve(resultOf(append, answer, host.catalog));
         },
         onFailure: (error) => {
           this.#release(append);
-          reject(error);
+          reject(withLostRecord(error, partsOf(request.ifVersion)));
         },
       };
       this.#merged.add(append);
@@ -173,13 +183,15 @@ export class Produce {
     if (ifVersion !== undefined && 'bundled' in header) throw new LogError('INVALID', 'A bundle cannot use ifVersion.');
     if (ifVersion !== undefined && route.topic.streams !== true) throw withoutStreams(route.topic.name);
     if (Array.isArray(ifVersion)) this.#expectVersionList(ifVersion);
+    if (hasEtag(ifVersion)) expectLevel(this.#parts.host.catalog, ETAGS_LEVEL, 'An etag as a condition');
     return header;
   }
 
-  #expectVersionList(versions: readonly RecordVersion[]): void {
+  #expectVersionList(versions: readonly RecordCondition[]): void {
     expectLevel(this.#parts.host.catalog, STREAM_VERSIONS_LEVEL, 'ifVersions');
-    if (versions.length > 0 && versions.every(([, version]) => version === 'new' || version >= 0)) return;
-    throw new LogError('INVALID', 'ifVersions has pairs of a record and a version, and excludes ifVersion.');
+    if (versions.length > 0 && versions.every(([, version]) => typeof version === 'string' || version >= 0)) return;
+    const what = 'ifVersions has pairs of a record and a version, and excludes ifVersion.';
+    throw new LogError('INVALID', `${what} ifEtags has one entry for each version.`);
   }
 
   #release({ turn, caller, batch, route }: AdmittedAppend): void {
@@ -220,7 +232,9 @@ export class Produce {
           : this.#turns.takeIfBehind(this, head.groupId);
     try {
       if (turn?.ready !== undefined) await turn.ready;
-      return await this.#appendForwarded(head, bytes, turn);
+      const answer = await this.#appendForwarded(head, bytes, turn);
+      const lineage = head.hasStreams ? answeredLineage(this.#parts, head.groupId, head.catalogIndex) : undefined;
+      return lineage === undefined ? answer : { ...answer, lineage };
     } finally {
       turn?.end();
     }
@@ -251,8 +265,9 @@ export class Produce {
     const topic = host.catalog.topicOfGroup(head.groupId);
     if (topic !== undefined && layout === undefined) expectAppender(topic, head);
     const { producer } = head;
+    const wanted = withoutEtags(this.#parts, head.ifVersion, head.groupId, catalogIndex);
     const demands = {
-      ...conditionsOf(head, Math.max(partitions, topic?.partitions.length ?? 0), head.appendTimes),
+      ...conditionsOf(head, wanted, Math.max(partitions, topic?.partitions.length ?? 0), head.appendTimes),
       layout,
     };
     const origin = jobOriginOf(head, bytes);
@@ -392,13 +407,14 @@ export class Produce {
     const partition = this.#parts.host.get(route.partition.groupId);
     if (partition === undefined) throw new LogError('NOT_LEADER');
     this.#expectFloor(partition, this.#parts.lag.appliedIndex);
+    const wanted = withoutEtags(this.#parts, request.ifVersion, route.partition.groupId, 0);
     // The log may still serve a batch that it once held, and a link caches the checksum of one that it sent, so offsets
     // are written into a copy. slice() would not copy a Buffer.
     const batch = attempt.isFrozen || mayShareSlab(headOf(given)) ? copyOf(given) : given;
     attempt.isSent = true;
     attempt.isFrozen = true;
     const { producer } = request;
-    const demands = conditionsOf(request, topic.partitions.length, keptTimesOf(topic, request));
+    const demands = conditionsOf(request, wanted, topic.partitions.length, keptTimesOf(topic, request));
     const origin = jobOriginOf(request, batch);
     if (origin !== undefined) {
       this.#follow(
@@ -510,7 +526,8 @@ function end(attempt: Attempt): boolean {
   return timer !== undefined;
 }
 
-function resultOf({ route: { topic, partition }, header }: AdmittedAppend, answer: AnswerOf<'append'>): AppendResult {
+function resultOf({ route, header }: AdmittedAppend, answer: AnswerOf<'append'>, catalog: Catalog): AppendResult {
+  const { topic, partition } = route;
   const { recordCount } = header;
   const { baseOffset, appendTimeMs, term, isDuplicate, partly, nextSequence, offsets, duplicates } = answer;
   return {
@@ -527,12 +544,26 @@ function resultOf({ route: { topic, partition }, header }: AdmittedAppend, answe
     nextSequence,
     offsets,
     duplicates,
+    timeline: topic.streams === true ? timelineOf(route, recordCount, answer, catalog) : undefined,
   };
+}
+
+/** See AppendResult. The topic is looked up again, because a timeline may have begun while the append waited. */
+function timelineOf(
+  route: Route,
+  recordCount: number,
+  answer: AnswerOf<'append'>,
+  catalog: Catalog,
+): number | undefined {
+  const topic = catalog.topicById(route.topic.id) ?? route.topic;
+  const lineage = answer.lineage ?? (topic.timelines && lineageOf(topic, route.partition.partition, catalog.clusterId));
+  if (lineage === undefined) return undefined;
+  const offset = lastOffsetOf({ ...answer, recordCount });
+  return offset === undefined ? undefined : timelineNumberAt(lineage, offset);
 }
 
 function conditionsOf(
   {
-    ifVersion,
     isAnywhere,
     isFence,
     mirrorEpoch,
@@ -542,6 +573,7 @@ function conditionsOf(
     placedBy,
     producer,
   }: AdmittedAppend['request'] | CallOf<'append'>,
+  ifVersion: WantedVersion | undefined,
   partitions: number,
   appendTimes: readonly number[] | undefined,
 ): JobAppend['demands'] {

@@ -63,7 +63,7 @@ import {
   whenChecked,
 } from '../records/record.ts';
 import { expectMarked } from '../records/unmarked.ts';
-import { ClientStream, type Stream, type StreamVersion } from '../stream/stream.ts';
+import { ClientStream, type Stream, type StreamCondition } from '../stream/stream.ts';
 import type { Enqueued, EnqueueOptions, NewJob } from './enqueue.ts';
 import { JobList, type Router } from './job-list.ts';
 import { type Later, type LaterOptions, laterOf, whenOf } from './later.ts';
@@ -119,10 +119,10 @@ const READ_OPTIONS: OptionNames<ReadOptions> = {
 
 export interface BatchAppendOptions extends AppendOptions {
   /**
-   * Appends only if these streams have these versions, and fails with VERSION_CONFLICT otherwise. The key of each
+   * Appends only if these streams have these etags or versions, or fails with VERSION_CONFLICT. The key of each
    * record is the name of its stream. A batch for several streams needs a topic with one partition.
    */
-  readonly ifVersions?: Readonly<Record<string, StreamVersion>>;
+  readonly ifVersions?: Readonly<Record<string, StreamCondition>>;
 }
 
 const APPEND_OPTIONS: OptionNames<AppendOptions> = { signal: true };

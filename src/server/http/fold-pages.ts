@@ -24,6 +24,7 @@ import {
   partitionOfKey,
   seenIn,
 } from '../../protocol/index.ts';
+import { etagIn } from '../../protocol/lineage.ts';
 import { keyOf, type StreamNames } from './key-stream.ts';
 import { type ReadDependencies, recordsOrFault, type ShownRecord, shownRecord } from './read.ts';
 import { flagOf } from './values.ts';
@@ -32,6 +33,7 @@ interface FoldAnswer {
   readonly records: readonly ShownRecord[];
   readonly isResumed?: boolean | undefined;
   readonly version?: number | 'new' | undefined;
+  readonly etag?: string | undefined;
   readonly cursor?: string | undefined;
   readonly next?: string | undefined;
 }
@@ -127,6 +129,7 @@ function answerOf(
     records,
     isResumed: start.isResumed,
     version,
+    etag: typeof version === 'number' ? etagIn(seen!.lineage, version) : version,
     cursor: typeof version === 'number' ? cursorAt(version + 1) : undefined,
     next: isDeleted || result.nextOffset >= result.tail ? undefined : cursorAt(result.nextOffset),
   };

@@ -1,6 +1,6 @@
 /**
  * /v1/topics/{topic}/streams/{stream}: append to one stream, read it, or follow it as server-sent events. The id of
- * each event is the offset of its record, or with `from` a cursor, so that a browser resumes there by itself.
+ * each event is the cursor after its record, so that a browser resumes there by itself.
  */
 import type { Readable } from 'node:stream';
 import { type BrokerApi, noStream, type Reader, type ReadResult } from '../../api/index.ts';
@@ -9,8 +9,11 @@ import {
   checkNames,
   checkStreamCursor,
   type DecodedRecord,
+  type Etag,
+  etagOf,
   type Fields,
   formatReadToken,
+  isEtag,
   LogError,
   lastOffsetOf,
   MARKER_HEADER,
@@ -24,9 +27,11 @@ import {
   STREAM_NAME_BYTES_MAX,
   type StreamRight,
   startAtCursor,
+  type VersionOrEtag,
   WAIT_MS_MAX,
   withResumeCursor,
 } from '../../protocol/index.ts';
+import { etagIn } from '../../protocol/lineage.ts';
 import { untilFirst } from '../durable-streams/stream.ts';
 import { appendBatch, type BatchDependencies, checkRecord, encode, recordsOfJson } from './append.ts';
 import { cursorAfter, cursorOf } from './cursors.ts';
@@ -45,6 +50,8 @@ interface StreamAppended {
   readonly partition: number;
   /** The offset of the last record; null: a duplicate whose offset is not remembered. */
   readonly version: number | null;
+  /** The entity tag of that version, for If-Match. */
+  readonly etag: string | null;
   readonly count: number;
   readonly timestamp: number;
   /** The producer had sent this request before. */
@@ -54,8 +61,14 @@ interface StreamAppended {
 }
 
 interface AppendGuards {
-  readonly ifVersion: number | 'new' | undefined;
+  readonly ifVersion: VersionOrEtag | undefined;
   readonly producer: ProducerTuple | undefined;
+}
+
+/** The two names of a stream's last record. */
+export interface CurrentVersion {
+  readonly version: number;
+  readonly etag: Etag;
 }
 
 interface LastRecords {
@@ -74,17 +87,18 @@ interface StreamPage {
 
 const MARKER = Buffer.from('close');
 
-/** If-Match: "1042" and If-None-Match: *, as HTTP has them for other things that have a version. */
+/** The condition of an append: If-Match with an entity tag or a bare version, or If-None-Match: *. */
 export function wantedVersion(
   headers: Readonly<Record<string, string | string[] | undefined>>,
-): number | 'new' | undefined {
+): VersionOrEtag | undefined {
   const { 'if-match': match, 'if-none-match': noneMatch } = headers;
   if (noneMatch !== undefined) {
     if (noneMatch === '*' && match === undefined) return 'new';
     throw new LogError('INVALID', 'If-None-Match is * for a stream that must be new, and excludes If-Match');
   }
   if (match === undefined) return undefined;
-  return numberOf(unquoted(String(match)), 'If-Match', 0);
+  const tag = unquoted(String(match));
+  return tag === 'new' || isEtag(tag) ? tag : numberOf(tag, 'If-Match', 0);
 }
 
 /** The current version of a stream, for which the conditions hold. @throws LogError VERSION_CONFLICT, NOT_FOUND */
@@ -93,12 +107,14 @@ export async function matchingVersion(
   right: StreamRight,
   { topic, stream }: StreamNames,
   conditions: Preconditions,
-): Promise<number> {
+): Promise<CurrentVersion> {
   await broker.expectOnStream(right, topic, stream);
-  const version = (await broker.streamEnds(topic, stream))?.version;
-  if (version === undefined) throw noStream(topic, stream);
-  conditions.expect((tag) => tag === String(version), version);
-  return version;
+  const ends = await broker.streamEnds(topic, stream);
+  if (ends === undefined) throw noStream(topic, stream);
+  const { version } = ends;
+  const etag = etagIn(ends.lineage, version);
+  conditions.expect((tag) => tag === etag || tag === String(version), version);
+  return { version, etag };
 }
 
 /** Runs an operation on a version for which the conditions hold. They are evaluated again if the version changes. */
@@ -107,7 +123,7 @@ export function whileConditionsHold(
   right: StreamRight,
   names: StreamNames,
   conditions: Preconditions,
-  run: (ifVersion: number) => Promise<object>,
+  run: (current: CurrentVersion) => Promise<object>,
 ): Promise<object> {
   return untilFirst(async () => {
     const running = run(await matchingVersion(broker, right, names, conditions));
@@ -142,9 +158,10 @@ export async function appendToStream(
   const request = { topic: { name: names.topic }, partition, batch, producer, redirect: false, ifVersion };
   const result = await appendBatch(world, { ...request, sequencedStream: names.stream });
   const version = lastOffsetOf(result) ?? null;
-  const { appendTimeMs: timestamp, isDuplicate: duplicate, topicId, term } = result;
+  const { appendTimeMs: timestamp, isDuplicate: duplicate, topicId, term, timeline = topicId } = result;
   const token = version === null ? null : formatReadToken({ topicId, partition, offset: version, term });
-  return { stream: names.stream, partition, version, count: records.length, timestamp, duplicate, token };
+  const etag = version === null ? null : etagOf(timeline, version);
+  return { stream: names.stream, partition, version, etag, count: records.length, timestamp, duplicate, token };
 }
 
 function recordsOf({ isJson, bytes }: { readonly isJson: boolean; readonly bytes: Uint8Array }): readonly NewRecord[] {
@@ -264,7 +281,7 @@ export async function followStream(
       return new StreamEvents(
         dependencies,
         [{ partition, reader, memory, next: reader.position, end: Number.POSITIVE_INFINITY }],
-        { ...options, cursor: (saved ?? query.from ?? lastRecords) === undefined ? undefined : new Map() },
+        options,
         from.start.kind === 'latest',
       );
     }
@@ -318,7 +335,7 @@ class StreamEvents extends RecordEvents {
   }
 
   #idAfter(offset: number): string {
-    return `id: ${this.cursor(() => offset + 1) ?? offset}\n`;
+    return `id: ${this.cursor(() => offset + 1)}\n`;
   }
 
   protected override eventOf(record: DecodedRecord, appendTime: number | undefined, one: Followed): string {

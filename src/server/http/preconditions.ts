@@ -36,6 +36,11 @@ export class Preconditions {
     return undefined;
   }
 
+  /** Whether If-Match lists this entity tag. */
+  names(tag: string): boolean {
+    return this.#ifMatch?.some((listed) => unquoted(listed) === tag) === true;
+  }
+
   /** @throws LogError VERSION_CONFLICT */
   expect(isCurrent: IsCurrent | undefined, version?: number): void {
     const failure = this.failure(isCurrent, version);

@@ -41,7 +41,7 @@ const SHARED_EVENTS = new WeakMap<ReadResult, Map<string, Buffer>>();
 export interface EventsOptions {
   /** The Last-Event-ID header: the id of the last event that the client received. */
   readonly lastEventId: string | undefined;
-  /** Set if event ids are cursors: the one at which the request starts, which may be empty. */
+  /** The cursor at which the request starts. Event ids keep its parts for the partitions that are not followed. */
   readonly cursor?: CursorParts | undefined;
   readonly hasIdleEvents: boolean;
   readonly wantsNulls?: boolean;
@@ -128,17 +128,15 @@ export abstract class RecordEvents extends Readable {
     return result;
   }
 
-  /** The cursor after the last event, if the client wants cursors as ids, or needs its beginning to resume. */
-  protected cursor(offsetOf: (one: Followed) => number = ({ next }) => next): string | undefined {
-    const { cursor } = this.#options;
-    if (cursor === undefined && this.followed.every((one) => beginningOf(one) === undefined)) return undefined;
+  /** The cursor after the last event, which is its id. */
+  protected cursor(offsetOf: (one: Followed) => number = ({ next }) => next): string {
     const reached = this.followed.map((one) => ({
       partition: one.partition,
       offset: offsetOf(one),
       stamp: one.reader.stamp(),
       beganAtMs: beginningOf(one),
     }));
-    return cursorAfter(cursor, reached);
+    return cursorAfter(this.#options.cursor, reached);
   }
 
   /** @param id The `id` line of the start, or '' if a reconnect must use the request's own start. */

@@ -45,10 +45,13 @@ test('streams are listed, described, trimmed, closed and deleted', async () => {
   expect(JSON.parse(few.stdout.toString())).toMatchObject([{ stream: 'a\nb\u001b', version: 4, isClosed: true }]);
   expect(few.stderr).toContain('-n N prints more');
 
+  const { etag } = await stream('007').info();
   expect(linesOf(await run('info', 'chats', '007'))).toEqual([
-    ['STREAM', 'PARTITION', 'RECORDS', 'EARLIEST', 'VERSION', 'STATE', 'ERASED'],
-    ['007', '0', '3', '0', '2', 'open', '-'],
+    ['STREAM', 'PARTITION', 'RECORDS', 'EARLIEST', 'VERSION', 'STATE', 'ERASED', 'ETAG'],
+    ['007', '0', '3', '0', '2', 'open', '-', etag],
   ]);
+  const stale = await logdrive(['stream', 'rm', 'chats', '007', '--if-version', '1-2', '-s', node.httpUrl!]);
+  expect(stale).toMatchObject({ code: 8, stderr: expect.stringContaining('VERSION_CONFLICT') });
   expect(JSON.parse(await run('trim', 'chats', '007', '--before', '2', '--json'))).toMatchObject({
     stream: '007',
     records: 1,
@@ -56,7 +59,8 @@ test('streams are listed, described, trimmed, closed and deleted', async () => {
     version: 2,
     isDeleted: null,
   });
-  expect(linesOf(await run('close', 'chats', '007'))[1]).toEqual(['007', '0', '1', '2', '6', 'closed', 'not yet']);
+  const closed = linesOf(await run('close', 'chats', '007', '--if-version', etag))[1];
+  expect(closed).toEqual(['007', '0', '1', '2', '6', 'closed', 'not yet', etag.replace(/2$/, '6')]);
   expect(linesOf(await run('rm', 'chats', '007'))[1]).toMatchObject({ 0: '007', 2: '0', 5: 'deleted' });
   expect(await logdrive(['stream', 'close', 'chats', '007', '-s', node.httpUrl!])).toMatchObject({
     code: 7,

@@ -22,10 +22,24 @@ test('below their feature level, ifVersions and last are refused, while folds an
   const appending = shows.appendBatch([{ key: 'a', value: 'x' }], { ifVersions: { a: 'new' } });
   await expect(appending).rejects.toMatchObject({ code: 'UNSUPPORTED', outcome: 'none' });
   await expect(listOf(shows.stream('a').read({ last: 1 }))).rejects.toMatchObject({ code: 'UNSUPPORTED' });
-  expect(await shows.stream('a').fold(() => 1, 0)).toEqual({ state: 0, version: 'new' });
+  expect(await shows.stream('a').fold(() => 1, 0)).toEqual({ state: 0, version: 'new', etag: 'new' });
   await shows.stream('a').append('x');
   await client.admin.trim('shows', 1);
   expect((await client.admin.describeTopic('shows')).hasLostRecords).toBeUndefined();
+});
+
+test('below their feature level, entity tags are returned, but refused as conditions', async () => {
+  const { shows } = await start();
+  const show = shows.stream('a');
+  const { etag: ifVersion } = await show.append('x');
+  expect([(await show.fold(() => 1, 0)).etag, (await show.info()).etag]).toEqual([ifVersion, ifVersion]);
+  const calls = [
+    () => show.append('y', { ifVersion }),
+    () => show.close({ ifVersion }),
+    () => show.trim(0, { ifVersion }),
+    () => show.delete({ ifVersion }),
+  ];
+  for (const call of calls) await expect(call()).rejects.toMatchObject({ code: 'UNSUPPORTED', outcome: 'none' });
 });
 
 test('below its feature level, a deletion leaves delayed records, and is not refused', async () => {

@@ -9,6 +9,6 @@ test('without a zone, a stream is read through the connected node, without waiti
   for (const id of partition.replicas) cluster.node(id).state = 'hung';
   const { connections } = cluster;
   const stream = client.topic('orders', utf8).stream('s');
-  expect(await world.run(stream.fold((count) => count + 1, 0))).toEqual({ state: 0, version: 'new' });
+  expect(await world.run(stream.fold((count) => count + 1, 0))).toEqual({ state: 0, version: 'new', etag: 'new' });
   expect(cluster.connections).toBe(connections);
 });

@@ -430,6 +430,7 @@ describe('the streams of a topic', () => {
       ]),
     );
     expect(await run('describeStream')).toEqual({
+      etag: expect.stringMatching(/^\d+-2$/),
       stream: 'a',
       partition: 0,
       version: 2,

@@ -24,6 +24,9 @@ export type Results = { [Name in OperationName]: Name extends keyof HttpResults 
 interface HttpResults {
   cluster: Cluster;
   answerJob: ResultOf<'answerJob'> & { topic: string; queue: string; job: string; name: string };
+  describeStream: StreamInfo;
+  closeStream: StreamInfo;
+  trimStream: StreamInfo;
   takeSnapshot: ResultOf<'takeSnapshot'> & { topic: string; partition: number };
 }
 
@@ -31,7 +34,7 @@ export interface Responses {
   appended: Appended;
   enqueued: Enqueued;
   page: RecordPage;
-  streamAppended: Awaited<ReturnType<typeof appendToStream>>;
+  streamAppended: StreamAppended;
   streamPage: StreamPage;
   foldPage: FoldPage;
   taken: TakeResponse;
@@ -39,7 +42,7 @@ export interface Responses {
   error: ErrorResponse;
 }
 
-export interface Requests extends Omit<FieldTypes, 'compaction' | 'retention' | 'archive'> {
+export interface Requests extends Omit<FieldTypes, 'compaction' | 'retention' | 'archive' | 'version'> {
   archive: NonNullable<FieldTypes['archive']>;
   compaction: { tombstoneRetentionMs?: number; keepsEmpty?: boolean; minLagMs?: number; maxLagMs?: number };
   retention: NonNullable<FieldTypes['retention']>;
@@ -133,7 +136,7 @@ interface Enqueued extends Partial<EnqueuedJob> {
 interface AppendRequest {
   records: NewRecord[];
   // For a map, generated Java clients would send `{}` with every append, which a node refuses.
-  /** For an append to a topic: the version that each of these streams must have, as an offset or `new`. */
+  /** For an append to a topic: the version that each of these streams must have, as an etag, an offset or `new`. */
   ifVersions?: unknown;
 }
 
@@ -164,6 +167,16 @@ interface RecordPage {
   removedAgoMs?: number;
 }
 
+interface StreamInfo extends Omit<ResultOf<'describeStream'>, 'etag'> {
+  /** The version as an entity tag, or `new` if the stream is deleted. A node of 0.11.0 omits it. */
+  etag?: string;
+}
+
+interface StreamAppended extends Omit<Awaited<ReturnType<typeof appendToStream>>, 'etag'> {
+  /** The entity tag of that version, for `If-Match`. A node of 0.11.0 omits it. */
+  etag?: string | null;
+}
+
 interface StreamPage {
   records: StoredRecord[];
   /** The `after` of the next request, unless it is null. */
@@ -181,6 +194,8 @@ interface FoldPage {
   isResumed?: boolean;
   /** The version after this page, as an offset or `new`. It is absent if that of the previous page still holds. */
   version?: unknown;
+  /** The entity tag of that version, for `If-Match`. */
+  etag?: string;
   /** The cursor of that version, to save with the state and pass as `from`. */
   cursor?: string;
   /** The `next` of the next request. It is absent on the last page. */

@@ -720,4 +720,37 @@ export const SAMPLES: readonly Sample[] = [
       partitions: 4,
     },
   },
+  {
+    name: 'append with an entity tag for one of two streams',
+    channel: 0,
+    message: {
+      kind: 'append',
+      requestId: 1,
+      topic: { id: 7 },
+      partition: 0,
+      redirect: false,
+      ifVersions: [
+        [0, 'new'],
+        [1, 41],
+      ],
+      ifEtags: ['', '4294967301-41'],
+    },
+    hasBatch: true,
+  },
+  {
+    name: 'ack in a later timeline',
+    channel: 0,
+    message: {
+      kind: 'ack',
+      requestId: 1,
+      topicId: 7,
+      partition: 0,
+      baseOffset: 42,
+      recordCount: 2,
+      term: 3,
+      appendTimeMs: 1_000,
+      duplicate: false,
+      timeline: 4_294_967_301,
+    },
+  },
 ];

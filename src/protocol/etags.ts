@@ -1,0 +1,45 @@
+/**
+ * The entity tag of a stream is its version with the timeline of that record: `TIMELINE-OFFSET`. After a restore, a
+ * forced promotion or an accepted loss, a new record can have the offset of a lost one, but never its tag.
+ *
+ * Tags are made and checked with lineage.ts alone, so a reader and a leader with the same lineage always agree.
+ */
+import { LogError, shown } from './errors.ts';
+
+export type Etag = `${number}-${number}`;
+export type VersionOrEtag = number | 'new' | Etag;
+
+/** Stands in for the timeline that a node of 0.11.0 does not report. No log has it, so no such tag ever matches. */
+export const UNKNOWN_TIMELINE = 0;
+
+const ETAG = /^\d{1,16}-\d{1,15}$/;
+
+export function isEtag(value: unknown): value is Etag {
+  return typeof value === 'string' && ETAG.test(value);
+}
+
+/** @param what The subject of the error. @throws LogError INVALID */
+export function checkedVersion(value: unknown, what: string): VersionOrEtag {
+  if (value === 'new' || isEtag(value)) return value;
+  if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
+  throw new LogError('INVALID', `${what} is an etag, an integer from 0, or 'new', not ${shown(value)}.`);
+}
+
+export function etagOf(timeline: number, offset: number): Etag {
+  return `${timeline}-${offset}`;
+}
+
+/** The offset that a condition names. */
+export function versionIn(condition: number | Etag): number {
+  return typeof condition === 'number' ? condition : Number(condition.split('-')[1]);
+}
+
+/** Adds the cause to a conflict whose stream has the version of the tag. Returns other errors unchanged. */
+export function withLostRecord<E>(error: E, conditions: readonly unknown[]): E | LogError {
+  if (!LogError.is(error) || error.code !== 'VERSION_CONFLICT') return error;
+  const { code, message, outcome, details } = error;
+  const etag = conditions.filter(isEtag).find((each) => versionIn(each) === details.version);
+  if (etag === undefined) return error;
+  const why = `The etag ${etag} names another record at that offset, which was lost or is in another topic.`;
+  return new LogError(code, `${message} ${why}`, { outcome, details });
+}
