@@ -23,7 +23,8 @@ class Database extends Pool {
     await this.query(`
       SELECT pg_advisory_xact_lock(hashtext('audit'));   -- processes that start together take turns
       CREATE TABLE IF NOT EXISTS audit (
-        topic text, partition integer, "offset" bigint, event json, PRIMARY KEY (topic, partition, "offset"))`);
+        topic text, partition integer, "offset" bigint, time bigint, event json,
+        PRIMARY KEY (topic, partition, "offset", time))`);
   }
 
   onModuleDestroy() {
@@ -69,11 +70,17 @@ class AuditService {
     return Promise.all(this.subscriptions.map((subscription) => subscription.drain({ timeoutMs: 7_000 })));
   }
 
-  /** A batch comes again after a crash, and the primary key makes that harmless. */
+  /** A batch comes again after a crash, and the primary key makes that harmless. A restore reuses offsets. */
   private async store({ topic, partition, records }: RunningBatch<unknown, string>) {
     await this.database.query(
-      'INSERT INTO audit SELECT $1, $2, * FROM unnest($3::bigint[], $4::json[]) ON CONFLICT DO NOTHING',
-      [topic, partition, records.map(({ offset }) => offset), records.map(({ value }) => JSON.stringify(value))],
+      'INSERT INTO audit SELECT $1, $2, * FROM unnest($3::bigint[], $4::bigint[], $5::json[]) ON CONFLICT DO NOTHING',
+      [
+        topic,
+        partition,
+        records.map(({ offset }) => offset),
+        records.map(({ timestamp }) => timestamp),
+        records.map(({ value }) => JSON.stringify(value)),
+      ],
     );
   }
 
