@@ -10,7 +10,8 @@ import { append } from './support/records.ts';
 
 afterEach(crashAll);
 
-test('the token of a lost record is refused, and a position from before the loss passes no new record', async () => {
+/** Topic `t` has lost its second record, and a new record has the same offset. */
+async function afterLoss() {
   const cluster = await started(['n1']);
   await cluster.createTopic('t', { replicas: 1 });
   async function write(value: string) {
@@ -25,8 +26,11 @@ test('the token of a lost record is refused, and a position from before the loss
   await acceptEnd(cluster.node('n1').disk, '/data', 1);
   await cluster.start('n1');
   await cluster.time.advance(4_000);
-  const fresh = await write('new');
+  return { cluster, kept, lost, fresh: await write('new') };
+}
 
+test('the token of a lost record is refused, and a position from before the loss passes no new record', async () => {
+  const { cluster, kept, lost, fresh } = await afterLoss();
   const api = cluster.broker('n1');
   const save = (group: string, term: number) =>
     cluster.wait(
@@ -40,4 +44,36 @@ test('the token of a lost record is refused, and a position from before the loss
   // A recovery reuses offsets, so it can leave such a position behind.
   await save('stale', lost.term);
   expect(await ask('stale', fresh)).toMatchObject({ isHandled: false });
+});
+
+test('a position in the lost records passes neither the tail of the topic nor a token', async () => {
+  const { cluster, lost, fresh } = await afterLoss();
+  const api = cluster.broker('n1');
+  const save = (next: number, term: number) =>
+    cluster.wait(api.run('savePositions', { group: 'g', positions: [{ topic: 't', partition: 0, next, term }] }));
+  const targets = [{ topic: 't' }, { token: formatReadToken(fresh) }];
+  const ask = (waitMs: number) =>
+    Promise.all(targets.map((target) => api.run('awaitHandled', { group: 'g', ...target, waitMs })));
+  const end = fresh.offset + 1;
+  for (const [next, term] of [
+    [end, lost.term],
+    [100, lost.term],
+    [100, 0],
+  ] as const) {
+    await save(next, term);
+    const behind = { isHandled: false, behind: { partition: 0, next, end, isOwned: false } };
+    expect(await cluster.wait(ask(0))).toEqual([behind, behind]);
+  }
+
+  let isAnswered = false;
+  const waiting = ask(20_000).finally(() => {
+    isAnswered = true;
+  });
+  await cluster.time.advance(2_000);
+  expect(isAnswered).toBe(false);
+  // A reset leaves a position without a term.
+  await save(end, 0);
+  await cluster.time.advance(1_000);
+  expect(isAnswered).toBe(true);
+  expect(await waiting).toEqual([{ isHandled: true }, { isHandled: true }]);
 });
