@@ -122,6 +122,17 @@ describe('giving up a switch', () => {
     expect(await eu.lockToken()).toBeLessThan(token);
   });
 
+  test('by an undo raises the tokens if only the target is below feature level 17', async () => {
+    await copy(eu, us, ['orders'], { discarded: await flagsOf(), target: atOldLevel });
+    expect(await eu.lockToken()).toBeGreaterThan(token);
+  });
+
+  test('by an undo that already has its flags warns of the tokens below feature level 17', async () => {
+    await using mirror = new Mirror(eu, us, { discarded: await flagsOf(), source: atOldLevel, target: atOldLevel });
+    await mirror.logged('is a copy again');
+    expect(mirror.log).toContain(TOKENS_STAY);
+  });
+
   test('by a forced reinstatement raises the tokens before it opens the topic', async () => {
     const source = intercepted(eu.client, (_, [operation], call) =>
       operation === 'raiseFencingTokens' ? Promise.reject(new LogError('TIMEOUT')) : call(),
