@@ -2,3 +2,4 @@
 export { DeadJobArchive } from './archive.ts';
 export { DeadLetters } from './dead-letters.ts';
 export { recordIn } from './letters.ts';
+export { isLetterOf, type JobRef } from './own-letter.ts';

@@ -62,7 +62,9 @@ export async function getJob(context: QueueContext, fields: FieldsOf<'getJob'>):
     isFinishedState(job.state) && job.outcome === undefined
       ? undefined
       : (await readCarried(context, topic, partition, { offsets: [offset] })).records[0];
-  const readingAny = reading.then(async (found) => found ?? (await inParcel()) ?? recordInLetter(context, job));
+  const readingAny = reading.then(
+    async (found) => found ?? (await inParcel()) ?? recordInLetter(context, ref, job.copy),
+  );
   const record = needsRecord ? await readingAny : await readPart('record', readingAny);
   if (record === undefined && needsRecord) throw notFound('it is settled, and its record is gone');
   if (record !== undefined && !isJobOf(topic, queue, record)) throw notFound('its record is not a job of this queue');

@@ -15,7 +15,7 @@ import {
 } from '../../../protocol/index.ts';
 import type { InspectedJob, PartitionJob } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
-import { recordIn } from '../dead-letters/index.ts';
+import { type JobRef, recordIn } from '../dead-letters/index.ts';
 import { withoutCause } from '../history/entries.ts';
 import { storedOptionsOf } from '../stored-options.ts';
 import { readCarried } from './carried-jobs.ts';
@@ -84,9 +84,10 @@ export function placedJob<Job extends Pick<PartitionJob, 'offset' | 'copy'>>(
 /** Reads the original record out of a job's dead letter. Returns undefined if there is none. */
 export async function recordInLetter(
   { deadLetters }: Pick<QueueContext, 'deadLetters'>,
-  { copy }: Pick<PartitionJob, 'copy'>,
+  job: JobRef,
+  copy: PartitionJob['copy'],
 ): Promise<DecodedRecord | undefined> {
-  const letter = copy && (await deadLetters.readRecord(copy));
+  const letter = copy && (await deadLetters.readRecord(copy, job));
   return letter && recordIn(letter);
 }
 
@@ -143,7 +144,8 @@ export async function withKeys<Job extends InspectedJob>(
     // The record is trimmed or erased.
     if (job.offset >= (askedBelow.get(partition) ?? 0)) await readCarriedKeys(partition, job.offset);
     if (keys.has(`${partition}-${job.offset}`)) return;
-    const record = await recordInLetter(context, job);
+    const ref = { group: topic.partitions[partition]!.groupId, offset: job.offset };
+    const record = await recordInLetter(context, ref, job.copy);
     if (record !== undefined) keys.set(`${partition}-${job.offset}`, recordFields(topic, record));
   };
   for (const row of jobs) {

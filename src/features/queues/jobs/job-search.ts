@@ -22,7 +22,7 @@ import {
 } from '../../../protocol/index.ts';
 import type { InspectedJob } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
-import { recordIn } from '../dead-letters/index.ts';
+import { isLetterOf, recordIn } from '../dead-letters/index.ts';
 import { expectQueue } from '../settings/settings.ts';
 import { storedOptionsOf } from '../stored-options.ts';
 import { carriedOfKey, readCarried } from './carried-jobs.ts';
@@ -219,7 +219,9 @@ async function jobsOfLetters(
     for (const job of await inspectJobs(context, topic, partition, queue, offsets)) {
       // A job that has died several times has several dead letters, of which it names the last.
       const letter = job.copy?.group === groupId ? byOffset.get(job.copy.offset) : undefined;
-      if (letter !== undefined && !(await hasRecord(context, { topic, partition }, job.offset)))
+      const ref = { group: topic.partitions[partition]!.groupId, offset: job.offset };
+      if (letter === undefined || !isLetterOf(context.host.catalog, ref, job.copy!, letter)) continue;
+      if (!(await hasRecord(context, { topic, partition }, job.offset)))
         found.push(listed(context, topic, partition, job, originalOf(letter)));
     }
   }

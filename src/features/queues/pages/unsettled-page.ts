@@ -16,7 +16,7 @@ import {
 } from '../../../protocol/index.ts';
 import type { PartitionJob, QueueCalls, UnsettledQuery } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
-import { recordIn } from '../dead-letters/index.ts';
+import { isLetterOf, recordIn } from '../dead-letters/index.ts';
 import { CarriedReader } from '../jobs/carried-jobs.ts';
 import { placedJob } from '../jobs/job-records.ts';
 import { placeKeyOf } from '../leader/jobs/job-ranks.ts';
@@ -150,14 +150,16 @@ class PartitionJobs implements ListSource<Row> {
   }
 
   async #recordInLetter(jobs: readonly PartitionJob[], at: number): Promise<DecodedRecord | undefined> {
-    const { copy } = jobs[at]!;
+    const { copy, offset } = jobs[at]!;
     const reader = copy && this.#readerOf(copy);
     if (reader === undefined) return undefined;
     if (!reader.expects(copy!.offset)) {
       for (const job of jobs.slice(at)) if (job.copy?.group === copy!.group) reader.expect(job.copy.offset);
     }
     const letter = await reader.take(copy!.offset);
-    return letter && recordIn(letter.record);
+    const job = { group: this.#selection.placed.groupId, offset };
+    if (letter === undefined || !isLetterOf(this.#context.host.catalog, job, copy!, letter.record)) return undefined;
+    return recordIn(letter.record);
   }
 
   /** @returns undefined if the dead-letter topic was deleted. */

@@ -77,7 +77,9 @@ export async function importJobs(context: QueueContext, fields: FieldsOf<'import
   const jobs: PartitionExportedJob[] = [];
   const checked = (fields.jobs ?? []).map((given) => checkedJob(given, letterAt));
   for (const { attempts: _, ...job } of checked) {
-    const letter = job.keyHash === undefined && job.copy ? await context.deadLetters.readRecord(job.copy) : undefined;
+    const ref = { group: partition.groupId, offset: job.offset };
+    const letter =
+      job.keyHash === undefined && job.copy ? await context.deadLetters.readRecord(job.copy, ref) : undefined;
     jobs.push(letter === undefined ? job : { ...job, keyHash: keyHashOf(letter.key) });
   }
   const imported = {

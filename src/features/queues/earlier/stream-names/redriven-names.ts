@@ -60,15 +60,19 @@ async function restore(context: QueueContext, leader: NamesLeader, offsets: read
   await admission.reach(Math.max(...offsets) + 1);
   const records: DecodedRecord[] = [];
   for (const offset of offsets.filter((one) => !hasRow(machine, one))) {
-    const record = (await readJobRecord(leader, offset)) ?? (await readLetter(context, machine, offset));
+    const record = (await readJobRecord(leader, offset)) ?? (await readLetter(context, leader, offset));
     if (record !== undefined && !(await isReplaced(context, leader, record))) records.push(record);
   }
   await enter(context, leader, records);
 }
 
-async function readLetter(context: QueueContext, machine: Queues, offset: number): Promise<DecodedRecord | undefined> {
+async function readLetter(
+  context: QueueContext,
+  { groupId, machine }: NamesLeader,
+  offset: number,
+): Promise<DecodedRecord | undefined> {
   const copy = machine.working.map((queue) => queue.find(offset)?.copy).find((one) => one !== undefined);
-  const record = await recordInLetter(context, { copy });
+  const record = await recordInLetter(context, { group: groupId, offset }, copy);
   return record && { ...record, offset };
 }
 

@@ -9,7 +9,8 @@ import type { QueuePartition } from '../queue-log.ts';
 import { LetterReader } from './letter-reader.ts';
 import type { Copies } from './range-reader.ts';
 
-export function letterCopies(context: QueueContext, { machine, name, topicId, partition }: QueuePartition): Copies {
+export function letterCopies(context: QueueContext, queue: QueuePartition): Copies {
+  const { machine, name, topicId, partition } = queue;
   const letters = new LetterReader(context);
   const { host, env } = context;
   const parcels = new CarriedRecords(machine, () => {
@@ -27,7 +28,7 @@ export function letterCopies(context: QueueContext, { machine, name, topicId, pa
       const carried = await parcels.batchAt(offset).catch(unavailable);
       if (carried !== undefined) return carried;
       const copy = machine.get(name)?.find(offset)?.copy;
-      const record = copy && (await letters.read(copy));
+      const record = copy && (await letters.read({ group: queue.groupId, offset }, copy));
       if (record === undefined || record === 'unavailable') return record;
       const topic = context.routes.topic({ id: topicId });
       // The origin header is sent only if the offset does not give the id.

@@ -6,6 +6,7 @@ import { onLogError } from '../../../../base/background.ts';
 import { withDeadline } from '../../../../base/waits.ts';
 import { type DecodedRecord, LogError } from '../../../../protocol/index.ts';
 import type { QueueContext } from '../../context.ts';
+import type { JobRef } from '../../dead-letters/index.ts';
 import { recordInLetter } from '../../jobs/job-records.ts';
 import type { DeadLetterRef } from '../../machine/index.ts';
 
@@ -24,7 +25,7 @@ export class LetterReader {
   }
 
   /** @returns the original record, or undefined if it is gone. */
-  async read(copy: DeadLetterRef): Promise<DecodedRecord | 'unavailable' | undefined> {
+  async read(job: JobRef, copy: DeadLetterRef): Promise<DecodedRecord | 'unavailable' | undefined> {
     const { group } = copy;
     if (this.#overdue.has(group)) return 'unavailable';
     const { timers, logger } = this.#context.env;
@@ -32,7 +33,12 @@ export class LetterReader {
       this.#overdue.add(group);
       return new LogError('TIMEOUT');
     };
-    return await withDeadline(timers, (this.#lastMs.get(group) ?? 0) + GRACE_MS, this.#timedRead(copy), late).catch(
+    return await withDeadline(
+      timers,
+      (this.#lastMs.get(group) ?? 0) + GRACE_MS,
+      this.#timedRead(job, copy),
+      late,
+    ).catch(
       onLogError((error) => {
         logger.debug({ err: error, group }, 'the dead letter of a redriven job cannot be read; retrying');
         return 'unavailable' as const;
@@ -40,11 +46,11 @@ export class LetterReader {
     );
   }
 
-  async #timedRead(copy: DeadLetterRef): Promise<DecodedRecord | undefined> {
+  async #timedRead(job: JobRef, copy: DeadLetterRef): Promise<DecodedRecord | undefined> {
     const { clock } = this.#context.env;
     const startMs = clock.monotonicMs();
     try {
-      const record = await recordInLetter(this.#context, { copy });
+      const record = await recordInLetter(this.#context, job, copy);
       this.#lastMs.set(copy.group, Math.ceil(clock.monotonicMs() - startMs));
       return record;
     } finally {

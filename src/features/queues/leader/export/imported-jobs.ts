@@ -134,8 +134,9 @@ export class ImportedJobs {
 
   /** A dead-letter topic without a leader must not stop all queues of this partition. */
   async #fromLetter(offset: number, copy: DeadLetterRef): Promise<DecodedRecord | undefined> {
+    if (this.#unreadable.has(copy.group)) return undefined;
     try {
-      const letter = this.#unreadable.has(copy.group) ? undefined : await this.#context.deadLetters.readRecord(copy);
+      const letter = await this.#context.deadLetters.readRecord(copy, { group: this.#parts.source.groupId, offset });
       const record = letter && recordIn(letter);
       return record && { ...record, offset };
     } catch (error) {

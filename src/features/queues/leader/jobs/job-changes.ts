@@ -17,7 +17,7 @@ export interface JobChangeParts {
   /** @returns how many jobs were changed. */
   change(offsets: readonly number[]): Promise<number>;
   /** Why a job is dead, as its dead letter says. */
-  reasonIn(copy: DeadLetterRef): Promise<string | undefined>;
+  reasonIn(copy: DeadLetterRef, jobOffset: number): Promise<string | undefined>;
 }
 
 /** The jobs that a scan by state may select. An undispatched record beyond them may have a delay. */
@@ -134,5 +134,5 @@ async function matches({ view, reasonIn }: JobChangeParts, wanted: JobChange, jo
   // The queue keeps the start of recent errors only. The dead letter has the whole text.
   const mayBeTruncated = job.state === 'dead' && (job.error?.length ?? 0) >= ERROR_CHARS_MAX - 1;
   if (job.copy === undefined || (job.error !== undefined && !mayBeTruncated)) return false;
-  return isMatch(await reasonIn(job.copy));
+  return isMatch(await reasonIn(job.copy, job.offset));
 }
