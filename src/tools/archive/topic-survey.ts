@@ -107,7 +107,7 @@ export async function surveyTopic(
     const intact = await mapBounded(objects, (object) => indexReads.run(() => readIndexed(object)).catch(unlessLost));
     return await comparisons.run(() => surveyPartition(store, { topic, partition }, objects, intact));
   });
-  described &&= { ...described, timelines: described.timelines.filter((one) => !isUndoneLoss(one, uploads)) };
+  described &&= { ...described, timelines: withoutUndoneLosses(described.timelines, uploads) };
   const partitionsMin = Math.max(count, described?.partitions ?? 0);
   return { topic, topicId: logs[0]!.topicId, partitions, partitionsMin, described };
 }
@@ -115,11 +115,20 @@ export async function surveyTopic(
 /**
  * An accepted loss may have taken records that were already uploaded. A restore from their objects returns to the
  * history before that loss. With the timeline of the loss, a cursor from after it would continue in those records.
+ * The later losses of that partition are undone too, because they have forked from the history that is given up.
  */
-function isUndoneLoss(timeline: Timeline, uploads: readonly Upload[]): boolean {
-  const hasLostRecords = ({ partition, nextOffset, timelines }: Upload): boolean =>
-    !timelines.includes(timeline.number) && nextOffset > (timeline.firstOffsets[partition] ?? NEVER);
-  return followsLoss(timeline) && uploads.some(hasLostRecords);
+function withoutUndoneLosses(history: readonly Timeline[], uploads: readonly Upload[]): readonly Timeline[] {
+  const rewound = new Set<number>();
+  return history.filter((timeline) => {
+    if (!followsLoss(timeline)) return true;
+    const { number, firstOffsets } = timeline;
+    const withLostRecords = uploads.filter(
+      ({ partition, nextOffset, timelines }) =>
+        !timelines.includes(number) && nextOffset > (firstOffsets[partition] ?? NEVER),
+    );
+    for (const { partition } of withLostRecords) rewound.add(partition);
+    return withLostRecords.length === 0 && firstOffsets.some((first, at) => first !== NEVER && !rewound.has(at));
+  });
 }
 
 /** The size in a log of the records from an offset on. Records that several objects have count once. */
