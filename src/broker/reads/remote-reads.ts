@@ -45,14 +45,14 @@ export class RemoteReads {
 
   async read(route: Route, request: ReadRequest, caller: Caller): Promise<ReadResult> {
     // During an election all replicas are stranded, and their records are still good.
-    const fromAny = onLogError((error) => {
+    const fromAny = onLogError(async (error): Promise<ReadResult> => {
       if (error.code !== 'NO_LEADER') throw error;
-      return this.#forward(route, request, caller);
+      return { ...(await this.#forward(route, request, caller)), isTailOld: true };
     });
     const result = await this.#inTurn(this.#peerOf(route), () =>
       this.#forward(route, { ...request, unlessStranded: true }, caller).catch(fromAny),
     );
-    this.#logs.get(route.partition.groupId)?.learn(result);
+    if (!result.isTailOld) this.#logs.get(route.partition.groupId)?.learn(result);
     return result;
   }
 

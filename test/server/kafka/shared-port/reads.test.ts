@@ -144,6 +144,17 @@ test('a follower without a leader serves its records, but reports no high waterm
   expect([highWatermark, records.length > 0]).toEqual([-1, true]);
 });
 
+test('a node without a replica reports no high watermark of a follower that has no leader', async () => {
+  const { cluster, leader, replicas, wire } = await reading(5);
+  await sleep(1_000);
+  for (const id of [leader, replicas.find((each) => each !== leader)!]) await cluster.kill(id);
+  await sleep(5_000);
+  for (const offset of [0, 1, 1]) {
+    const { errorCode, highWatermark, records } = await fetchFrom(wire, 'orders', offset);
+    expect([errorCode, highWatermark, records.length > 0]).toEqual([0, -1, offset === 0]);
+  }
+});
+
 test('a partition without a reachable replica gets a retriable error, and causes no busy loop', async () => {
   const cluster = await SharedCluster.start(3);
   await cluster.client.admin.createTopic({ name: 'single', replicas: 1 });
