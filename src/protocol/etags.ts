@@ -40,6 +40,6 @@ export function withLostRecord<E>(error: E, conditions: readonly unknown[]): E |
   const { code, message, outcome, details } = error;
   const etag = conditions.filter(isEtag).find((each) => versionIn(each) === details.version);
   if (etag === undefined) return error;
-  const why = `The etag ${etag} names another record at that offset, which was lost or is in another topic.`;
+  const why = `The etag ${etag} names a record that was lost, is in another topic, or is many restores old.`;
   return new LogError(code, `${message} ${why}`, { outcome, details });
 }

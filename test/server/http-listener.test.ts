@@ -75,6 +75,14 @@ describe('unknown routes and methods', () => {
     expect(warnings).toEqual([]);
   });
 
+  test('accepts headers with twice the longest cursor of an EventSource', async () => {
+    const cursor = 'x'.repeat(64 * 400);
+    const text = await raw(
+      `GET /livez HTTP/1.1\r\nHost: x\r\nReferer: ${cursor}\r\nLast-Event-ID: ${cursor}\r\nConnection: close\r\n\r\n`,
+    );
+    expect(text).toMatch(/^HTTP\/1.1 200 /);
+  });
+
   test.each([
     ['no HTTP', 'hello\r\n\r\n', 400],
     [
@@ -83,7 +91,7 @@ describe('unknown routes and methods', () => {
       400,
     ],
     ['two lengths', 'POST /v1/topics HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nContent-Length: 6\r\n\r\nhello', 400],
-    ['headers over the limit', `GET / HTTP/1.1\r\nHost: x\r\nX: ${'x'.repeat(17_000)}\r\n\r\n`, 431],
+    ['headers over the limit', `GET / HTTP/1.1\r\nHost: x\r\nX: ${'x'.repeat(66_000)}\r\n\r\n`, 431],
     ['no host', 'GET /livez HTTP/1.1\r\nConnection: close\r\n\r\n', 400],
     [
       'an expectation that nobody knows',
