@@ -17,7 +17,7 @@ import {
   type UnhandledPartition,
   WAIT_MS_MAX,
 } from '../../protocol/index.ts';
-import { isLostPosition } from './lost-positions.ts';
+import { CALLER, isLostPosition } from './lost-positions.ts';
 import type { DescribedGroup, HandledRequest } from './requests.ts';
 
 /** The requests to the group's coordinator. */
@@ -115,8 +115,7 @@ async function firstBehind(
 /** @throws LogError STALE_TOKEN if the log has lost the record. */
 async function expectRecord({ fetch }: Context, token: ReadToken): Promise<void> {
   const where = { topic: { id: token.topicId }, partition: token.partition, start: { kind: 'latest' } } as const;
-  const caller = { name: 'groups', address: '', protocol: 'in-process', inflightBytes: 0 } as const;
-  await fetch.read({ ...where, level: 'atLeast', token, bytesMax: 1, waitMs: 0 }, caller);
+  await fetch.read({ ...where, level: 'atLeast', token, bytesMax: 1, waitMs: 0 }, CALLER);
 }
 
 /** The tails cover every record that was acknowledged before the call, also in added partitions. */

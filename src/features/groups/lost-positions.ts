@@ -6,7 +6,8 @@ import { LogError } from '../../protocol/index.ts';
 import { lineageOf } from '../../protocol/lineage.ts';
 import type { DescribedGroup } from './requests.ts';
 
-const CALLER = { name: 'groups', address: '', protocol: 'in-process', inflightBytes: 0 } as const;
+/** The caller of the reads that check a position. */
+export const CALLER = { name: 'groups', address: '', protocol: 'in-process', inflightBytes: 0 } as const;
 
 /** Whether a position is beyond the tail, or its term shows that the log has lost the record before it. */
 export async function isLostPosition(context: Context, row: DescribedGroup['rows'][number]): Promise<boolean> {
