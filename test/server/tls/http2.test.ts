@@ -38,7 +38,7 @@ interface Answer {
 }
 
 function dial(node: Pick<NodeServer, 'httpUrl'>): ClientHttp2Session {
-  const session = connect(node.httpUrl!, { ca: made.ca });
+  const session = connect(node.httpUrl!, { ca: made.ca, maxSendHeaderBlockLength: 1024 * 1024 });
   session.on('error', () => undefined);
   closeLater(() => session.destroy());
   return session;
@@ -105,7 +105,9 @@ test('requests have the answers and limits of HTTP/1.1', async () => {
   expect(statusOf(await call(session, 'DELETE /v1/topics/orders'))).toBe(204);
   const large = await call(session, `POST ${RECORDS}`, {}, 'x'.repeat(10_000_000));
   expect(statusOf(large)).toBe(413);
-  expect(statusOf(await call(session, 'GET /livez', { 'x-long': 'x'.repeat(17_000) }))).not.toBe(200);
+  const long = { 'x-long': 'x'.repeat(25_000), 'x-longer': 'x'.repeat(26_000) };
+  expect(statusOf(await call(session, 'GET /livez', long))).toBe(200);
+  expect(statusOf(await call(session, 'GET /livez', { ...long, 'x-more': 'x'.repeat(15_000) }))).not.toBe(200);
   expect(statusOf(await call(session, 'GET /livez'))).toBe(200);
 });
 

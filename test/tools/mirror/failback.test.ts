@@ -304,8 +304,8 @@ describe('undoing a promotion', () => {
     expect(await eu.lockToken()).toBeGreaterThan(promotedToken);
   });
 
-  test('needs no administrator if the target is below feature level 17', async () => {
-    await copy(eu, us, ['orders'], { discarded, source: withoutAdmin, target: atOldLevel });
+  test('needs no administrator if the source is below feature level 17', async () => {
+    await copy(eu, us, ['orders'], { discarded, source: (client) => atOldLevel(withoutAdmin(client)) });
   });
 
   test('differs from a failback, which needs no administrator', async () => {
