@@ -149,10 +149,10 @@ test('another cluster refuses read tokens, event ids and the offsets of Durable 
   const { token } = await node.client.topic('orders').read();
   const { cursor: id } = await events(node.address, 'records', undefined, 1);
   const offset = (await create()).headers.get('stream-next-offset');
-  expect(`${token} ${id} ${offset}`).toMatch(/^\d+\.0\.0\.\d+ \d+:1 \d{18}_\d{16}$/);
+  expect(`${token} ${id} ${offset}`).toMatch(/^\d+\.0\.0\.\d+ 0\.1\.\d+\.\S+ \d{18}_\d{16}$/);
   await node.restart('empty', '0', '1');
   await create();
   expect((await node.fetch(`topics/orders/records?token=${token}`)).status).toBe(412);
-  expect((await failure(events(node.address, 'records', id, 1))).code).toBe('TOPIC_NOT_FOUND');
+  expect((await failure(events(node.address, 'records', id, 1))).code).toBe('STALE_TOKEN');
   expect((await node.fetch(`stream/chat?offset=${offset}`)).status).toBe(410);
 });

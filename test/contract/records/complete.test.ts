@@ -21,6 +21,7 @@ const OMITTED: Readonly<Record<string, readonly string[]>> = {
   'carries no content of a record': [
     ...words('answerJob importJobs importAdmission discardLater importUser createTopic setGrowths'),
     'GET /v1/ws',
+    'groupSubscription.cursorAfter()',
     ...commandsOf('', 'serve dev console topic group later outbox transaction lock user access cluster cert issuer'),
     ...commandsOf('', 'wal crash-lab check doctor bench completion version'),
     ...commandsOf('queue', 'create set ls info result run drop clean answer resolve rm'),
