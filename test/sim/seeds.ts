@@ -135,7 +135,7 @@ export function testRegionSeeds(from: number, count: number): void {
   });
 }
 
-/** The seed runs without other applications, and must take each way back to the first region. */
+/** The seed runs without other applications, and must take each way back to the first region, and reuse offsets. */
 export function testUndoSeed(seed: number): void {
   test(`seed ${seed} keeps every promise when it gives up its moves`, { timeout: TIMEOUT_MS }, async () => {
     const { effects } = await run({ seed, regions: true, without: simulator.otherClients({ regions: true }, []) });
@@ -269,7 +269,19 @@ const EFFECTS = [
   'scheduled run done',
 ] as const;
 
-const UNDO_EFFECTS = ['switch undone', 'switch reinstated by force', 'promotion undone', 'lost position refused'];
+const UNDO_EFFECTS = [
+  'switch undone',
+  'switch reinstated by force',
+  'promotion undone',
+  'lost position refused',
+  'fork by promotion',
+  'fork by restore',
+  'lost etag refused',
+  'etag of a reused offset refused',
+  'surviving etag accepted',
+  'group refused beyond the tail',
+  'group refused at a reused offset',
+];
 
 /** What runs with two clusters add. */
 const REGION_EFFECTS = [

@@ -18,6 +18,7 @@ import type { Application, Fork } from './applications/application.ts';
 import { JobLedger } from './applications/job-ledger.ts';
 import { checkCopiedTimes } from './copied-times.ts';
 import { Deployment } from './deployment.ts';
+import { Forking } from './forks/forking.ts';
 import { Lineage, type TopicRules } from './lineage.ts';
 import { type Restore, restoreAll } from './live-restore.ts';
 import { MemoryFiles } from './memory-files.ts';
@@ -97,6 +98,7 @@ export class Operator {
     if (!world.plan.has(UNDO)) return;
     await this.#start(this.#standby);
     await new Undoing(world, this.#active, this.#standby).run();
+    await new Forking(world, this.#active, this.#standby).run();
   }
 
   async #start(region: Region): Promise<void> {

@@ -51,7 +51,7 @@ const HABITS = [
 /** Restores come from a repository of incremental backups, and not from a file. */
 const REPOSITORY = 'repository';
 
-/** After the last move, an application gives up switches and promotions (undoing.ts). */
+/** After the last move, applications give up switches and promotions (undoing.ts), and lose records (forks/). */
 export const UNDO = 'undo-move';
 
 /** Recovery points are times, and workers measure their leases, so no fault changes a clock. */

@@ -1,7 +1,7 @@
 /**
- * The last act of a run with `undo-move`: an application moves to the other region, works there, and returns without
- * those records, as "Undo a promotion" in docs/losing-a-region.md says. It has a topic and a lock of its own, and
- * begins after all other applications have ended, so it changes nothing in their history.
+ * In a run with `undo-move`, an application moves to the other region, works there, and returns without those records,
+ * as "Undo a promotion" in docs/losing-a-region.md says. It has a topic and a lock of its own, and begins after the
+ * operator's applications have ended, so it changes nothing in their history.
  *
  * The fencing token rises with each owner, and the cursor of a record that was given up is refused.
  */

@@ -45,6 +45,22 @@ export const CURSOR_MUTANTS: readonly Mutant[] = [
     edits: [{ file: 'src/server/websocket/subscription.ts', from: 'this.#isOutdated(reader.stamp())', to: 'false' }],
     alone: [],
   },
+  {
+    id: 'etag-ignores-timeline',
+    mistake: 'A leader accepts the etag of a lost record if a new record of the stream has its offset.',
+    edits: [{ file: 'src/broker/appends/etag-check.ts', from: 'isOfLineage(etag, lineage)', to: 'true' }],
+    regions: ['undo-move'],
+    alone: [],
+  },
+  {
+    id: 'seek-forgets-the-log',
+    mistake: 'A seek to a cursor keeps only its offset, so a group continues beyond a fork.',
+    edits: [
+      { file: 'src/client/consumer/seeks.ts', from: "'offset', ...part }", to: "'offset', offset: part.offset }" },
+    ],
+    regions: ['undo-move'],
+    alone: [],
+  },
 ];
 
 export const TESTED_CURSOR_MUTANTS: readonly TestedMutant[] = [
