@@ -25,8 +25,9 @@ test('history moves to a bucket, is read after all nodes were killed, and goes w
   const topic = client.topic('events', utf8);
   const values = Array.from({ length: RECORDS }, () => randomBytes(384 * 1024).toString('base64'));
   for (const value of values) await topic.append({ value });
+  // The first segment can be sealed early, by its age. Half of the records fill at least one further segment.
   const isEvicted = async (): Promise<boolean> =>
-    ((await admin.describeTopic('events')).partitions[0]!.archived?.firstLocalOffset ?? 0) > 0;
+    ((await admin.describeTopic('events')).partitions[0]!.archived?.firstLocalOffset ?? 0) > RECORDS / 2;
   await eventually(isEvicted, { what: 'an eviction', pollMs: 200 });
   const sizes = async (): Promise<number[]> => {
     const list = await (await weed.fetch('?list-type=2&prefix=logs/')).text();
