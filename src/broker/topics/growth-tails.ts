@@ -13,6 +13,7 @@
  * A copy takes no tails, because its partitions may lack records that preceded the growth. trailing-gaps.ts lowers a
  * tail that no record leads up to.
  */
+import assert from 'node:assert/strict';
 import { Background } from '../../base/background.ts';
 import {
   CATALOG_GROUP,
@@ -90,6 +91,7 @@ export class GrowthTails {
     const tailOf = async ({ partition }: CatalogPartition): Promise<number> =>
       (await levels.confirmedIndex(routes.partition({ id }, partition), false, deadlineMs)).tail;
     const tails = await Promise.all(topic.partitions.slice(0, from).map(tailOf));
+    assert.equal(tails.length, from, 'the tails must cover every partition of the earlier count');
     // A deposed leader has only lagged.
     if (stored?.every((tail, partition) => tail <= tails[partition]!)) return;
     const command = { kind: 'set-growth-tails', topicId: id, tails, timeline: lastTimelineOf(topic) } as const;

@@ -4,6 +4,7 @@
  * Invariant: work that has been blocked for the grace period is reported with the cause of its latest attempt, and
  * the report ends when that work succeeds or is no longer needed. Nothing is stored: a restarted node fails again.
  */
+import assert from 'node:assert/strict';
 import type { Env } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import { isRefusedByStore, StoreError, StoreFullError } from '../../base/store.ts';
@@ -81,7 +82,10 @@ export class Stalls {
     const { env, metrics, deleteAfterMs, blockages } = this.#parts;
     const nowMs = env.clock.monotonicMs();
     const graceMs = Math.min(GRACE_MS_MAX, deleteAfterMs);
-    const lasting = blockages().filter(({ sinceMs }) => nowMs - sinceMs >= graceMs);
+    const lasting = blockages().filter(({ sinceMs }) => {
+      assert(sinceMs <= nowMs, 'a blockage that begins in the future would never be reported');
+      return nowMs - sinceMs >= graceMs;
+    });
     if (lasting.length === 0 && this.#current.length === 0) return;
     const byCause = Map.groupBy(lasting, ({ cause }) => cause);
     this.#current = Array.from(byCause, ([cause, some]) => ({
