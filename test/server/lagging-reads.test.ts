@@ -523,3 +523,21 @@ test("a restarted follower without a link to the leader reads for Kafka's client
   await sleep(300);
   expect(await fetchFrom(wire, 'events', 2)).toMatchObject({ values: ['c', 'd'], highWatermark: 4 });
 });
+
+test("a lagging follower reports no high watermark to Kafka's clients while its new leader cannot commit", async () => {
+  const scene = await Scene.start();
+  const { cluster } = scene;
+  await cluster.kill('n3');
+  await scene.append('c', 'd');
+  await sleep(1_000);
+  const carry = cluster.network.carry;
+  cluster.network.carry = (from, to, lane, ...rest) => {
+    if (to !== 'n3' || lane !== 'bulk') carry(from, to, lane, ...rest);
+  };
+  await cluster.startNode('n3');
+  await cluster.kill('n1');
+  await sleep(10_000);
+  using wire = cluster.connect('n3');
+  expect(await fetchFrom(wire, 'events', 0)).toMatchObject({ values: ['a', 'b'], highWatermark: -1 });
+  expect(await fetchFrom(wire, 'events', 2)).toMatchObject({ values: [], highWatermark: -1 });
+});

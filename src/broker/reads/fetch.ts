@@ -112,6 +112,8 @@ export class Fetch {
         await waitPast(timers, source.partition, tail, READ_LEVEL_MS, request.signal);
       }
       const found = await this.#readLocal(source, request, caller, reached, needsRecords ? 0 : deadlineMs);
+      const isUnconfirmed = reached.leaderTail === undefined && source.partition.isFarBehind;
+      if (isUnconfirmed && request.isRemote) return { ...found, isTailOld: true };
       if (found.tail >= leaderTail) return found;
       const page = { ...found, tail: leaderTail };
       const leader = needsRecords && page.batches.length === 0 ? this.#leaderTails.leaderOf(route) : undefined;
