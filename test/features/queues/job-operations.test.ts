@@ -180,6 +180,7 @@ describe('people', () => {
       view: () => ({ queue, tail: 5_000, nowMs: nowMs++, nameOf: () => undefined }),
       monotonicMs: () => 0,
       change: async (offsets: readonly number[]) => offsets.length,
+      isLetterLost: async () => false,
       reasonIn: async () => undefined,
       nextTick: async () => {
         turns += 1;

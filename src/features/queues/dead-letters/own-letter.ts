@@ -20,7 +20,7 @@ export function isLetterOf(catalog: Catalog, job: JobRef, copy: DeadLetterRef, l
   return about.origin.endsWith(`-${catalog.partitionOf(job.group)?.partition}-${job.offset}`);
 }
 
-function mayBeReused(catalog: Catalog, { group, offset }: DeadLetterRef): boolean {
+export function mayBeReused(catalog: Catalog, { group, offset }: DeadLetterRef): boolean {
   const timelines = catalog.topicOfGroup(group)?.timelines;
   if (timelines === undefined) return false;
   const { partition } = catalog.partitionOf(group)!;

@@ -39,6 +39,7 @@ test('the leader refuses an age filter for jobs that are not dead', async () => 
     view: () => ({ queue: new Queue('send', 1, 0), tail: 5, nowMs: 0, nameOf: () => undefined }),
     monotonicMs: () => 0,
     change: async (offsets: readonly number[]) => offsets.length,
+    isLetterLost: async () => false,
     reasonIn: async () => undefined,
     nextTick: async () => {},
   };
@@ -91,6 +92,7 @@ test.each([{ state: 'dead' }, { offset: 0 }] as const)(
       view: () => ({ queue, tail: 1, nowMs: 2, nameOf: () => undefined }),
       monotonicMs: () => 0,
       change: async (offsets: readonly number[]) => offsets.length,
+      isLetterLost: async () => false,
       reasonIn: async () => {
         expect(queue.reopen([{ first: 0, last: 0 }], queue, 2, 0)).toBe(1);
         return 'no address';

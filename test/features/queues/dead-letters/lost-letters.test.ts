@@ -13,7 +13,8 @@ const ERROR = `${'x'.repeat(300)} timeout`;
 
 afterEach(crashAll);
 
-test('a lost dead letter counts as gone, although the letter of another job has its offset', async () => {
+/** The jobs `lost` and `other` are dead, and both name the letter at offset 0. */
+async function withReusedOffset() {
   const cluster = await started(['n1']);
   await createQueue(cluster);
   async function fail(value: string, reason: string): Promise<void> {
@@ -31,7 +32,19 @@ test('a lost dead letter counts as gone, although the letter of another job has 
   await cluster.time.advance(4_000);
   await fail('other', ERROR);
   expect((await recordsOf(cluster, 'mails.dead')).map((one) => [one.offset, textOf(one)])).toEqual([[0, 'other']]);
+  return cluster;
+}
 
+test('a redrive by offset takes the job whose letter is at that offset now', async () => {
+  const cluster = await withReusedOffset();
+  const api = cluster.broker('n1');
+  expect(await cluster.wait(api.run('redriveQueue', { ...PLACE, offset: 0 }))).toMatchObject({ records: 1 });
+  const { jobs } = await cluster.wait(api.run('listJobs', { ...PLACE, state: 'dead' }));
+  expect(jobs.map(({ key }) => key)).toEqual(['lost']);
+});
+
+test('a lost dead letter counts as gone, although the letter of another job has its offset', async () => {
+  const cluster = await withReusedOffset();
   const api = cluster.broker('n1');
   await cluster.wait(api.run('trim', { topic: 'mails', partition: 0, before: 2 }));
   const { jobs } = await cluster.wait(api.run('listJobs', { ...PLACE, state: 'dead' }));

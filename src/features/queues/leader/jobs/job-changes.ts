@@ -18,6 +18,7 @@ export interface JobChangeParts {
   change(offsets: readonly number[]): Promise<number>;
   /** Why a job is dead, as its dead letter says. */
   reasonIn(copy: DeadLetterRef, jobOffset: number): Promise<string | undefined>;
+  isLetterLost(copy: DeadLetterRef, jobOffset: number): Promise<boolean>;
 }
 
 /** The jobs that a scan by state may select. An undispatched record beyond them may have a delay. */
@@ -71,8 +72,8 @@ export async function changeJobs(parts: JobChangeParts, wanted: JobChange): Prom
     const isWanted = current !== undefined && (state === undefined || state === current);
     const isChanged = max > 0 && isWanted && (await matches(parts, wanted, describe(view(), offset, current)));
     if (!isChanged) return { records: 0, state: current };
-    // Only a search for an error reads the dead letter.
-    const isSearch = (wanted.error ?? wanted.reason) !== undefined;
+    // Only a search for an error or a letter reads the dead letter.
+    const isSearch = (wanted.error ?? wanted.reason ?? wanted.copy?.offset) !== undefined;
     const changed = isSearch ? changeIfStill(parts, current, [offset]) : parts.change([offset]);
     return { records: await changed, state: current };
   }
@@ -116,7 +117,8 @@ export function checkAgeFilter(filter: AgeFilter, state: string | undefined): vo
   throw new LogError('INVALID', `${what} Nothing was changed. Select them by id, error or count.`);
 }
 
-async function matches({ view, reasonIn }: JobChangeParts, wanted: JobChange, job: PartitionJob): Promise<boolean> {
+async function matches(parts: JobChangeParts, wanted: JobChange, job: PartitionJob): Promise<boolean> {
+  const { view, reasonIn, isLetterLost } = parts;
   const { copy, error, reason, olderThanMs = 0, newerThanMs = Number.POSITIVE_INFINITY } = wanted;
   if (hasAgeFilter(wanted)) {
     // The time of death is recorded when the dead letter has been written.
@@ -127,6 +129,8 @@ async function matches({ view, reasonIn }: JobChangeParts, wanted: JobChange, jo
   if (copy !== undefined && (copy.group !== job.copy?.group || (copy.offset ?? job.copy.offset) !== job.copy.offset)) {
     return false;
   }
+  // The offset of a lost letter names the job whose letter is there now.
+  if (copy?.offset !== undefined && (await isLetterLost(job.copy!, job.offset))) return false;
   if ((error ?? reason) === undefined) return true;
   const isMatch = (text: string | undefined): boolean =>
     text !== undefined && text === (error ?? text) && text.includes(reason ?? '');
