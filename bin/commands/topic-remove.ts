@@ -27,7 +27,7 @@ export const topicRemove: Command = {
         await confirm(invocation, topic, related);
       }
       await client.admin.deleteTopic(topic, { withRelated });
-      invocation.terminal.info(`Deleted ${topic}${related}.`);
+      invocation.terminal.info(`Deleted ${topic}${related && `,${related} if they existed`}.`);
     });
   },
 };

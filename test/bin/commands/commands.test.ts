@@ -280,7 +280,8 @@ describe('topic', () => {
   test('delete --with-related also deletes the dead letters', async () => {
     const topic = newTopic();
     for (const name of [topic, `${topic}.dead`]) await logdriveOk(['topic', 'create', name, ...server]);
-    await logdriveOk(['topic', 'rm', topic, '--with-related', '--yes', ...server]);
+    const { stderr } = await logdriveOk(['topic', 'rm', topic, '--with-related', '--yes', ...server]);
+    expect(stderr).toContain(`Deleted ${topic}, with ${topic}.steps and ${topic}.dead if they existed.`);
     expect((await logdrive(['topic', 'info', `${topic}.dead`, ...server])).stderr).toContain('TOPIC_NOT_FOUND');
   });
 });
