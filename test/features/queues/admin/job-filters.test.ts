@@ -102,3 +102,29 @@ test.each([{ state: 'dead' }, { offset: 0 }] as const)(
     expect(await changeJobs(parts, { ...which, error: 'no address', from: 0, max: 1 })).toMatchObject({ records: 0 });
   },
 );
+
+test.each([{ state: 'dead' }, { offset: 0 }] as const)(
+  'a job that dies of another error while its first dead letter is read is not dropped by %o',
+  async (which) => {
+    function withDeath(timeMs, letterOffset) {
+      const queue = new Queue('send', 1, 1);
+      const copy = { group: 2, offset: letterOffset };
+      queue.adopt([{ offset: 0, timeMs, deliveries: 1, share: 0, copy, reason: '' }], true);
+      return queue;
+    }
+    let queue = withDeath(1, 0);
+    const parts = {
+      view: () => ({ queue, tail: 1, nowMs: 3, nameOf: () => undefined }),
+      monotonicMs: () => 0,
+      change: async (offsets: readonly number[]) => offsets.length,
+      isLetterLost: async () => false,
+      reasonIn: async ({ offset }) => {
+        queue = withDeath(2, 1);
+        return ['no address', 'timeout'][offset];
+      },
+      nextTick: async () => {},
+    };
+    expect(await changeJobs(parts, { ...which, error: 'no address', from: 0, max: 1 })).toMatchObject({ records: 0 });
+    expect(await changeJobs(parts, { ...which, error: 'timeout', from: 0, max: 1 })).toMatchObject({ records: 1 });
+  },
+);

@@ -70,11 +70,11 @@ export async function changeJobs(parts: JobChangeParts, wanted: JobChange): Prom
     const current = stateOf(view(), offset);
     checkAgeFilter(wanted, state ?? current);
     const isWanted = current !== undefined && (state === undefined || state === current);
-    const isChanged = max > 0 && isWanted && (await matches(parts, wanted, describe(view(), offset, current)));
-    if (!isChanged) return { records: 0, state: current };
+    const job = max > 0 && isWanted ? describe(view(), offset, current) : undefined;
+    if (job === undefined || !(await matches(parts, wanted, job))) return { records: 0, state: current };
     // Only a search for an error or a letter reads the dead letter.
     const isSearch = (wanted.error ?? wanted.reason ?? wanted.copy?.offset) !== undefined;
-    const changed = isSearch ? changeIfStill(parts, current, [offset]) : parts.change([offset]);
+    const changed = isSearch ? changeIfStill(parts, [job]) : parts.change([offset]);
     return { records: await changed, state: current };
   }
   checkAgeFilter(wanted, state);
@@ -83,13 +83,13 @@ export async function changeJobs(parts: JobChangeParts, wanted: JobChange): Prom
   const { before = Number.POSITIVE_INFINITY } = certain ?? {};
   for (;;) {
     const jobs = jobsOf(view(), state!, from, JOBS_AT_ONCE).filter((job) => job.offset < before);
-    const chosen: number[] = [];
+    const chosen: PartitionJob[] = [];
     for (const job of jobs) {
       if (records + chosen.length === max || monotonicMs() >= untilMs) break;
-      if (await matches(parts, wanted, job)) chosen.push(job.offset);
+      if (await matches(parts, wanted, job)) chosen.push(job);
       from = job.offset + 1;
     }
-    records += await changeIfStill(parts, state!, chosen);
+    records += await changeIfStill(parts, chosen);
     const isAll = jobs.length < JOBS_AT_ONCE && from > (jobs.at(-1)?.offset ?? -1);
     if (isAll) return certain?.isAll === false ? { records, next: before } : { records };
     if (records >= max || monotonicMs() >= untilMs) return { records, next: from };
@@ -97,10 +97,16 @@ export async function changeJobs(parts: JobChangeParts, wanted: JobChange): Prom
   }
 }
 
-/** A job may have changed its state while dead letters were read. @returns how many jobs were changed. */
-async function changeIfStill(parts: JobChangeParts, state: JobState, offsets: readonly number[]): Promise<number> {
+/**
+ * While dead letters were read, a job may have changed its state, or may have been redriven and died again.
+ * @returns how many jobs were changed.
+ */
+async function changeIfStill(parts: JobChangeParts, jobs: readonly PartitionJob[]): Promise<number> {
   const view = parts.view();
-  const unchanged = offsets.filter((offset) => stateOf(view, offset) === state);
+  const isUnchanged = ({ offset, state, deadSinceMs }: PartitionJob): boolean =>
+    stateOf(view, offset) === state &&
+    (deadSinceMs === undefined || view.queue.dead.get(offset)?.timeMs === deadSinceMs);
+  const unchanged = jobs.filter(isUnchanged).map(({ offset }) => offset);
   return unchanged.length === 0 ? 0 : await parts.change(unchanged);
 }
 
