@@ -2,6 +2,9 @@
  * Saves the positions of a consumer: all partitions in one request, periodically and on demand. While the group has no
  * leader nothing is saved, and the next save includes all positions.
  *
+ * Moving a position back is a compare-and-set, so that a delayed request cannot do it. Only the owner of a partition
+ * moves its position, so a failed comparison reveals an own save whose answer was lost, and the save is repeated.
+ *
  * An application that saves by hand knows only the records that it gets. So two positions are saved for it, neither of
  * which passes such a record: the start of a partition without a position, because 'latest' moves on, and the end of
  * the markers that follow a saved position, because the lag would never reach zero.
@@ -27,6 +30,10 @@ export interface Savable {
   readonly pastHidden: number | undefined;
   /** The position that the cluster has saved, if any. */
   saved: number | undefined;
+  /** The highest position that was sent without an answer. The cluster may have such a position instead of `saved`. */
+  unanswered: number | undefined;
+  /** The highest position that the cluster may have. */
+  readonly savedMax: number;
   /** Whether the application has sought backward, so that the next save may move the position back. */
   isRewound: boolean;
 }
@@ -141,18 +148,29 @@ export class PositionSaver {
       const rows = this.#rows(chosen);
       if (rows.length === 0) break;
       const wasRewound = rows.map(({ of }) => of.isRewound);
-      for (const { of } of rows) of.isRewound = false;
+      for (const { of, update } of rows) {
+        of.isRewound = false;
+        of.unanswered = Math.max(of.unanswered ?? 0, update.next);
+      }
       try {
         await this.#parts.member.save(rows.map(({ update }) => update));
-        for (const { of, update } of rows) of.saved = update.next;
+        for (const { of, update } of rows) {
+          of.saved = update.next;
+          // Without a comparison, the cluster keeps a higher position.
+          if (update.ifWas !== undefined || update.next === of.unanswered) of.unanswered = undefined;
+        }
         break;
       } catch (caught) {
         for (const [at, { of }] of rows.entries()) of.isRewound ||= wasRewound[at]!;
         const error = asLogError(caught);
-        const { partition } = error.details;
-        if (error.code !== 'CONSUMER_FENCED' || !rows.some(({ of }) => of.partition === partition)) throw error;
-        if (chosen?.has(partition!) !== false) fenced = error;
-        this.#parts.onFenced(partition!);
+        const refused = rows.find(({ of }) => of.partition === error.details.partition)?.of;
+        if (refused !== undefined && error.code === 'POSITION_MOVED') {
+          refused.saved = error.details.offset;
+          continue;
+        }
+        if (refused === undefined || error.code !== 'CONSUMER_FENCED') throw error;
+        if (chosen?.has(refused.partition) !== false) fenced = error;
+        this.#parts.onFenced(refused.partition);
       }
     }
     this.#failingSinceMs = undefined;
@@ -163,14 +181,14 @@ export class PositionSaver {
     return this.#parts.partitions().flatMap((of) => {
       const { partition, grant, handled, saved, isRewound } = of;
       const next = chosen === undefined ? handled : (chosen.get(partition) ?? this.#impliedBy(of));
-      if (next === undefined || next === saved) return [];
-      const isBack = next < (saved ?? 0);
+      if (next === undefined || (next === saved && of.unanswered === undefined)) return [];
+      const mayMoveBack = isRewound || chosen?.has(partition) === true;
       // A record that was delivered again is handled again.
-      if (isBack && !isRewound && chosen === undefined) return [];
+      if (next < (saved ?? 0) && !mayMoveBack) return [];
+      const isBack = mayMoveBack && next < of.savedMax;
       const { topic } = this.#parts;
       const term = next === handled ? of.term : undefined;
-      // Moving a position back is a compare-and-set, so that a delayed request cannot do it.
-      const update = { topic, partition, next, term, grant, ...(isBack && { ifWas: saved }) };
+      const update = { topic, partition, next, term, grant, ...(isBack && { ifWas: saved ?? null }) };
       return [{ of, update }];
     });
   }

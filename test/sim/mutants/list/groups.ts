@@ -142,6 +142,12 @@ export const TESTED_GROUP_MUTANTS: readonly TestedMutant[] = [
     edits: [{ file: OWNED, from: 'Math.max(this.#shownBelow, offset + 1)', to: '0' }],
   },
   {
+    id: 'unanswered-save-forgotten',
+    mistake: 'A consumer assumes that a save without an answer has not moved the position.',
+    test: 'test/client/groups/unanswered-saves.test.ts',
+    edits: [{ file: OWNED, from: 'Math.max(this.saved ?? 0, this.unanswered ?? 0)', to: 'this.saved ?? 0' }],
+  },
+  {
     id: 'renewed-while-evicted',
     mistake: 'The leader confirms a session whose eviction is proposed and not applied yet.',
     test: 'test/features/groups/coordinator-leader.test.ts',
