@@ -3,7 +3,7 @@
  * leader nothing is saved, and the next save includes all positions.
  *
  * Moving a position back is a compare-and-set, so that a delayed request cannot do it. Only the owner of a partition
- * moves its position, so a failed comparison reveals an own save whose answer was lost, and the save is repeated.
+ * moves its position, so a failed comparison reveals a save whose answer was lost. The move is then repeated.
  *
  * An application that saves by hand knows only the records that it gets. So two positions are saved for it, neither of
  * which passes such a record: the start of a partition without a position, because 'latest' moves on, and the end of
@@ -30,12 +30,25 @@ export interface Savable {
   readonly pastHidden: number | undefined;
   /** The position that the cluster has saved, if any. */
   saved: number | undefined;
-  /** The highest position that was sent without an answer. The cluster may have such a position instead of `saved`. */
-  unanswered: number | undefined;
   /** The highest position that the cluster may have. */
   readonly savedMax: number;
+  readonly moves: PendingMoves;
+}
+
+/** The moves of a position that the cluster has not confirmed. They outlast an expired session if the grant does. */
+export interface PendingMoves {
   /** Whether the application has sought backward, so that the next save may move the position back. */
   isRewound: boolean;
+  /** The highest position of a failed save. Such a save may have been applied, or may still arrive. */
+  unconfirmed: number | undefined;
+}
+
+/** The positions that the application has passed to save(), by partition, with the grants of that moment. */
+type Chosen = ReadonlyMap<number, { readonly next: number; readonly grant: number }>;
+
+interface Row {
+  readonly of: Savable;
+  readonly update: PositionUpdate;
 }
 
 export interface PositionSaverParts {
@@ -112,11 +125,11 @@ export class PositionSaver {
 
   /**
    * Saves positions for the application.
-   * @param chosen The next offsets by partition. The default is the positions of the handled records.
+   * @param offsets The next offsets by partition. The default is the positions of the handled records.
    * @throws LogError CONSUMER_FENCED when a partition belongs to another consumer; the others are saved.
    */
-  save(chosen?: ReadonlyMap<number, number>): Promise<void> {
-    this.#expectOwned(chosen);
+  save(offsets?: ReadonlyMap<number, number>): Promise<void> {
+    const chosen = offsets && this.#withGrants(offsets);
     this.onGroupSaved();
     return this.#saves.run(() => this.#save(chosen));
   }
@@ -131,37 +144,45 @@ export class PositionSaver {
     return this.flush().catch((error: LogError) => this.report(error));
   }
 
-  #expectOwned(chosen: ReadonlyMap<number, number> | undefined): void {
-    const { topic, partitions } = this.#parts;
-    const owned = new Set(partitions().map(({ partition }) => partition));
-    const partition = [...(chosen?.keys() ?? [])].find((each) => !owned.has(each));
-    if (partition === undefined) return;
-    const what = `Partition ${partition} of topic "${topic}" does not belong to this consumer.`;
-    throw new LogError('CONSUMER_FENCED', what, { details: { topic, partition } });
+  /** @throws LogError CONSUMER_FENCED */
+  #withGrants(offsets: ReadonlyMap<number, number>): Chosen {
+    const grants = this.#grants();
+    return new Map(
+      [...offsets].map(([partition, next]) => {
+        const grant = grants.get(partition);
+        if (grant === undefined) throw this.#notOwned(partition);
+        return [partition, { next, grant }];
+      }),
+    );
   }
 
-  async #save(chosen: ReadonlyMap<number, number> | undefined): Promise<void> {
+  #grants(): ReadonlyMap<number, number> {
+    return new Map(this.#parts.partitions().map(({ partition, grant }) => [partition, grant]));
+  }
+
+  /** The error for a partition that was lost after its position was chosen, even if it has returned. */
+  #lossOf(chosen: Chosen): LogError | undefined {
+    const grants = this.#grants();
+    const lost = [...chosen].find(([partition, { grant }]) => grants.get(partition) !== grant);
+    return lost && this.#notOwned(lost[0]);
+  }
+
+  #notOwned(partition: number): LogError {
+    const { topic } = this.#parts;
+    const what = `Partition ${partition} of topic "${topic}" does not belong to this consumer.`;
+    return new LogError('CONSUMER_FENCED', what, { details: { topic, partition } });
+  }
+
+  async #save(chosen: Chosen | undefined): Promise<void> {
     let fenced: LogError | undefined;
-    // A partition may have been lost while this save waited for an earlier one.
-    this.#expectOwned(chosen);
     for (;;) {
+      fenced ??= chosen && this.#lossOf(chosen);
       const rows = this.#rows(chosen);
       if (rows.length === 0) break;
-      const wasRewound = rows.map(({ of }) => of.isRewound);
-      for (const { of, update } of rows) {
-        of.isRewound = false;
-        of.unanswered = Math.max(of.unanswered ?? 0, update.next);
-      }
       try {
-        await this.#parts.member.save(rows.map(({ update }) => update));
-        for (const { of, update } of rows) {
-          of.saved = update.next;
-          // Without a comparison, the cluster keeps a higher position.
-          if (update.ifWas !== undefined || update.next === of.unanswered) of.unanswered = undefined;
-        }
+        await this.#send(rows);
         break;
       } catch (caught) {
-        for (const [at, { of }] of rows.entries()) of.isRewound ||= wasRewound[at]!;
         const error = asLogError(caught);
         const refused = rows.find(({ of }) => of.partition === error.details.partition)?.of;
         if (refused !== undefined && error.code === 'POSITION_MOVED') {
@@ -177,14 +198,32 @@ export class PositionSaver {
     if (fenced !== undefined) throw fenced;
   }
 
-  #rows(chosen: ReadonlyMap<number, number> | undefined): { readonly of: Savable; readonly update: PositionUpdate }[] {
+  async #send(rows: readonly Row[]): Promise<void> {
+    const wasRewound = rows.map(({ of }) => of.moves.isRewound);
+    for (const { of } of rows) of.moves.isRewound = false;
+    try {
+      await this.#parts.member.save(rows.map(({ update }) => update));
+    } catch (error) {
+      // Even after a refusal, some rows may be saved, because many rows take several requests.
+      for (const [at, { of, update }] of rows.entries()) {
+        of.moves.isRewound ||= wasRewound[at]!;
+        of.moves.unconfirmed = Math.max(of.moves.unconfirmed ?? 0, update.next);
+      }
+      throw error;
+    }
+    for (const { of, update } of rows) of.saved = update.next;
+  }
+
+  #rows(chosen: Chosen | undefined): Row[] {
     return this.#parts.partitions().flatMap((of) => {
-      const { partition, grant, handled, saved, isRewound } = of;
-      const next = chosen === undefined ? handled : (chosen.get(partition) ?? this.#impliedBy(of));
-      if (next === undefined || (next === saved && of.unanswered === undefined)) return [];
-      const mayMoveBack = isRewound || chosen?.has(partition) === true;
+      const { partition, grant, handled, saved, moves } = of;
+      const choice = chosen?.get(partition);
+      if (choice !== undefined && choice.grant !== grant) return [];
+      const next = chosen === undefined ? handled : (choice?.next ?? this.#impliedBy(of));
+      if (next === undefined || (next === saved && moves.unconfirmed === undefined)) return [];
+      const mayMoveBack = moves.isRewound || choice !== undefined;
       // A record that was delivered again is handled again.
-      if (next < (saved ?? 0) && !mayMoveBack) return [];
+      if (next <= (saved ?? -1) && !mayMoveBack) return [];
       const isBack = mayMoveBack && next < of.savedMax;
       const { topic } = this.#parts;
       const term = next === handled ? of.term : undefined;
