@@ -541,3 +541,25 @@ test("a lagging follower reports no high watermark to Kafka's clients while its 
   expect(await fetchFrom(wire, 'events', 0)).toMatchObject({ values: ['a', 'b'], highWatermark: -1 });
   expect(await fetchFrom(wire, 'events', 2)).toMatchObject({ values: [], highWatermark: -1 });
 });
+
+test("a lagging follower reports no high watermark to Kafka's clients until it has an entry of its new leader", async () => {
+  const scene = await Scene.start();
+  const { cluster } = scene;
+  const carry = cluster.network.carry;
+  const held: (() => void)[] = [];
+  cluster.network.carry = (from, to, lane, ...rest) => {
+    const deliver = () => carry(from, to, lane, ...rest);
+    if (to === 'n3' && lane === 'bulk') held.push(deliver);
+    else deliver();
+  };
+  await scene.append('c', 'd');
+  await sleep(3_000);
+  await cluster.client.admin.transferLeader('events', 0, 'n2');
+  await sleep(100);
+  using wire = cluster.connect('n3');
+  expect(await fetchFrom(wire, 'events', 0)).toMatchObject({ values: ['a', 'b'], highWatermark: -1 });
+  cluster.network.carry = carry;
+  for (const deliver of held) deliver();
+  await sleep(500);
+  expect(await fetchFrom(wire, 'events', 0)).toMatchObject({ values: ALL, highWatermark: 4 });
+});
