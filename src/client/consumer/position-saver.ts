@@ -32,23 +32,36 @@ export interface Savable {
   saved: number | undefined;
   /** The highest position that the cluster may have. */
   readonly savedMax: number;
-  readonly moves: PendingMoves;
+  /** Whether a seek is not saved yet, so that the next save may move the position back. */
+  readonly isRewound: boolean;
+  readonly moves: Moves;
 }
 
-/** The moves of a position that the cluster has not confirmed. They outlast an expired session if the grant does. */
-export interface PendingMoves {
-  /** Whether the application has sought backward, so that the next save may move the position back. */
-  isRewound: boolean;
-  /** The highest position of a failed save. Such a save may have been applied, or may still arrive. */
-  unconfirmed: number | undefined;
+/** What has moved a position under one grant. It outlasts an expired session, and so does a save in flight. */
+export interface Moves {
+  seeks: number;
+  /** How many of the seeks preceded the choice of the saved position. */
+  savedSeeks: number;
+  /** The last position that was sent. It differs from the saved one if its answer is missing. */
+  sent: number | undefined;
+  /** The highest position that was sent. */
+  sentMax: number;
 }
 
-/** The positions that the application has passed to save(), by partition, with the grants of that moment. */
-type Chosen = ReadonlyMap<number, { readonly next: number; readonly grant: number }>;
+/** A position, with the grant and the number of seeks at the time of its choice. */
+interface Choice {
+  readonly next: number;
+  readonly grant: number;
+  readonly seeks: number;
+}
+
+/** The positions that the application has passed to save(), by partition. */
+type Chosen = ReadonlyMap<number, Choice>;
 
 interface Row {
   readonly of: Savable;
   readonly update: PositionUpdate;
+  readonly seeks: number;
 }
 
 export interface PositionSaverParts {
@@ -129,7 +142,7 @@ export class PositionSaver {
    * @throws LogError CONSUMER_FENCED when a partition belongs to another consumer; the others are saved.
    */
   save(offsets?: ReadonlyMap<number, number>): Promise<void> {
-    const chosen = offsets && this.#withGrants(offsets);
+    const chosen = offsets && this.#choose(offsets);
     this.onGroupSaved();
     return this.#saves.run(() => this.#save(chosen));
   }
@@ -145,25 +158,25 @@ export class PositionSaver {
   }
 
   /** @throws LogError CONSUMER_FENCED */
-  #withGrants(offsets: ReadonlyMap<number, number>): Chosen {
-    const grants = this.#grants();
+  #choose(offsets: ReadonlyMap<number, number>): Chosen {
+    const owned = this.#owned();
     return new Map(
       [...offsets].map(([partition, next]) => {
-        const grant = grants.get(partition);
-        if (grant === undefined) throw this.#notOwned(partition);
-        return [partition, { next, grant }];
+        const of = owned.get(partition);
+        if (of === undefined) throw this.#notOwned(partition);
+        return [partition, { next, grant: of.grant, seeks: of.moves.seeks }];
       }),
     );
   }
 
-  #grants(): ReadonlyMap<number, number> {
-    return new Map(this.#parts.partitions().map(({ partition, grant }) => [partition, grant]));
+  #owned(): ReadonlyMap<number, Savable> {
+    return new Map(this.#parts.partitions().map((of) => [of.partition, of]));
   }
 
   /** The error for a partition that was lost after its position was chosen, even if it has returned. */
   #lossOf(chosen: Chosen): LogError | undefined {
-    const grants = this.#grants();
-    const lost = [...chosen].find(([partition, { grant }]) => grants.get(partition) !== grant);
+    const owned = this.#owned();
+    const lost = [...chosen].find(([partition, { grant }]) => owned.get(partition)?.grant !== grant);
     return lost && this.#notOwned(lost[0]);
   }
 
@@ -199,19 +212,15 @@ export class PositionSaver {
   }
 
   async #send(rows: readonly Row[]): Promise<void> {
-    const wasRewound = rows.map(({ of }) => of.moves.isRewound);
-    for (const { of } of rows) of.moves.isRewound = false;
-    try {
-      await this.#parts.member.save(rows.map(({ update }) => update));
-    } catch (error) {
-      // Even after a refusal, some rows may be saved, because many rows take several requests.
-      for (const [at, { of, update }] of rows.entries()) {
-        of.moves.isRewound ||= wasRewound[at]!;
-        of.moves.unconfirmed = Math.max(of.moves.unconfirmed ?? 0, update.next);
-      }
-      throw error;
+    for (const { of, update } of rows) {
+      of.moves.sent = update.next;
+      of.moves.sentMax = Math.max(of.moves.sentMax, update.next);
     }
-    for (const { of, update } of rows) of.saved = update.next;
+    await this.#parts.member.save(rows.map(({ update }) => update));
+    for (const { of, update, seeks } of rows) {
+      of.saved = update.next;
+      of.moves.savedSeeks = seeks;
+    }
   }
 
   #rows(chosen: Chosen | undefined): Row[] {
@@ -220,15 +229,15 @@ export class PositionSaver {
       const choice = chosen?.get(partition);
       if (choice !== undefined && choice.grant !== grant) return [];
       const next = chosen === undefined ? handled : (choice?.next ?? this.#impliedBy(of));
-      if (next === undefined || (next === saved && moves.unconfirmed === undefined)) return [];
-      const mayMoveBack = moves.isRewound || choice !== undefined;
+      if (next === undefined || (next === saved && next === (moves.sent ?? saved))) return [];
+      const mayMoveBack = of.isRewound || choice !== undefined;
       // A record that was delivered again is handled again.
       if (next <= (saved ?? -1) && !mayMoveBack) return [];
       const isBack = mayMoveBack && next < of.savedMax;
       const { topic } = this.#parts;
       const term = next === handled ? of.term : undefined;
       const update = { topic, partition, next, term, grant, ...(isBack && { ifWas: saved ?? null }) };
-      return [{ of, update }];
+      return [{ of, update, seeks: (choice ?? moves).seeks }];
     });
   }
 

@@ -122,3 +122,30 @@ test('a seek is stored although the session expires during its first save', asyn
   await subscription.drain();
   expect(await position()).toBe(2);
 });
+
+test.each([
+  ['waits behind another save', [6, 8]],
+  ['is repeated', [8]],
+])('a seek is stored although an earlier save() %s', async (_, offsets) => {
+  const { subscription, link, failToSave, position } = await startConsumer();
+  await failToSave(10, lostAnswer);
+  link.faults.push((send) => sleep(500).then(send));
+  const saves = Promise.all(offsets.map((next) => subscription.save({ 0: next })));
+  await sleep(100);
+  subscription.seek({ offset: 2 }, 0);
+  await saves;
+  await subscription.drain();
+  expect(await position()).toBe(2);
+});
+
+test.each([5, 7])('save() stores %i after a save of 10 that has outlasted the session', async (next) => {
+  const { subscription, link, position } = await startConsumer();
+  link.faults.push((send) => sleep(10_000).then(send));
+  const saved = subscription.save({ 0: 10 });
+  link.heartbeats = lostAnswer;
+  await sleep(5_000);
+  link.heartbeats = undefined;
+  await saved;
+  await subscription.save({ 0: next });
+  expect(await position()).toBe(next);
+});

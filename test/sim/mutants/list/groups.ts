@@ -145,7 +145,7 @@ export const TESTED_GROUP_MUTANTS: readonly TestedMutant[] = [
     id: 'unanswered-save-forgotten',
     mistake: 'A consumer assumes that a save without an answer has not moved the position.',
     test: 'test/client/groups/unanswered-saves.test.ts',
-    edits: [{ file: OWNED, from: 'Math.max(this.saved ?? 0, this.moves.unconfirmed ?? 0)', to: 'this.saved ?? 0' }],
+    edits: [{ file: OWNED, from: 'Math.max(this.saved ?? 0, this.moves.sentMax)', to: 'this.saved ?? 0' }],
   },
   {
     id: 'renewed-while-evicted',
