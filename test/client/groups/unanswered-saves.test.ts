@@ -27,7 +27,7 @@ async function startConsumer() {
     if (consumer !== subscription.consumer) return send();
     if (name === 'savePositions') link.saves += 1;
     const fault = name === 'savePositions' ? link.faults.shift() : link.heartbeats;
-    return fault === undefined ? send() : fault(send);
+    return fault === undefined ? send() : (fault(send) as ReturnType<typeof send>);
   });
   async function failToSave(next: number, fault: Fault) {
     link.faults.push(fault);

@@ -106,7 +106,7 @@ test.each([{ state: 'dead' }, { offset: 0 }] as const)(
 test.each([{ state: 'dead' }, { offset: 0 }] as const)(
   'a job that dies of another error while its first dead letter is read is not dropped by %o',
   async (which) => {
-    function withDeath(timeMs, letterOffset) {
+    function withDeath(timeMs: number, letterOffset: number) {
       const queue = new Queue('send', 1, 1);
       const copy = { group: 2, offset: letterOffset };
       queue.adopt([{ offset: 0, timeMs, deliveries: 1, share: 0, copy, reason: '' }], true);
@@ -118,7 +118,7 @@ test.each([{ state: 'dead' }, { offset: 0 }] as const)(
       monotonicMs: () => 0,
       change: async (offsets: readonly number[]) => offsets.length,
       isLetterLost: async () => false,
-      reasonIn: async ({ offset }) => {
+      reasonIn: async ({ offset }: { offset: number }) => {
         queue = withDeath(2, 1);
         return ['no address', 'timeout'][offset];
       },
