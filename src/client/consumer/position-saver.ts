@@ -42,10 +42,10 @@ export interface Moves {
   seeks: number;
   /** How many of the seeks preceded the choice of the saved position. */
   savedSeeks: number;
-  /** The last position that was sent. It differs from the saved one if its answer is missing. */
-  sent: number | undefined;
   /** The highest position that was sent. */
   sentMax: number;
+  /** A save has failed or the session has expired. From then on, the cluster's position may differ from `saved`. */
+  isInDoubt: boolean;
 }
 
 /** A position, with the grant and the number of seeks at the time of its choice. */
@@ -196,6 +196,7 @@ export class PositionSaver {
         await this.#send(rows);
         break;
       } catch (caught) {
+        for (const { of } of rows) of.moves.isInDoubt = true;
         const error = asLogError(caught);
         const refused = rows.find(({ of }) => of.partition === error.details.partition)?.of;
         if (refused !== undefined && error.code === 'POSITION_MOVED') {
@@ -212,10 +213,7 @@ export class PositionSaver {
   }
 
   async #send(rows: readonly Row[]): Promise<void> {
-    for (const { of, update } of rows) {
-      of.moves.sent = update.next;
-      of.moves.sentMax = Math.max(of.moves.sentMax, update.next);
-    }
+    for (const { of, update } of rows) of.moves.sentMax = Math.max(of.moves.sentMax, update.next);
     await this.#parts.member.save(rows.map(({ update }) => update));
     for (const { of, update, seeks } of rows) {
       of.saved = update.next;
@@ -229,7 +227,7 @@ export class PositionSaver {
       const choice = chosen?.get(partition);
       if (choice !== undefined && choice.grant !== grant) return [];
       const next = chosen === undefined ? handled : (choice?.next ?? this.#impliedBy(of));
-      if (next === undefined || (next === saved && next === (moves.sent ?? saved))) return [];
+      if (next === undefined || (next === saved && !moves.isInDoubt)) return [];
       const mayMoveBack = of.isRewound || choice !== undefined;
       // A record that was delivered again is handled again.
       if (next <= (saved ?? -1) && !mayMoveBack) return [];

@@ -60,6 +60,30 @@ describe.each([
   });
 });
 
+test('save() moves a position back at its second attempt', async () => {
+  const { subscription, failToSave, position } = await startConsumer();
+  await failToSave(10, lostAnswer);
+  await failToSave(5, timeOut);
+  await subscription.save({ 0: 5 });
+  expect(await position()).toBe(5);
+});
+
+test('save() stores a position that the cluster has ignored in a periodic save', async () => {
+  const { subscription, failToSave, position } = await startConsumer();
+  await failToSave(10, lostAnswer);
+  const records = subscription[Symbol.asyncIterator]();
+  for (let offset = 0; offset <= 7; offset++) await records.next();
+  await sleep(2_000);
+  await subscription.save({ 0: 7 });
+  expect(await position()).toBe(7);
+});
+
+test('without a fault, save() of an unchanged position sends nothing', async () => {
+  const { subscription, link } = await startConsumer();
+  await subscription.save({ 0: 5 });
+  expect(link.saves).toBe(0);
+});
+
 test('an idle consumer does not keep saving after an unanswered save', async () => {
   const { subscription, link, failToSave } = await startConsumer();
   subscription.seek({ offset: 6 }, 0);
