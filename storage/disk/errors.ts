@@ -94,6 +94,14 @@ export function isUnreadable(error: unknown): boolean {
   return isStorageError(error, 'IO') && (error.cause as { readonly code?: unknown } | undefined)?.code === 'EIO';
 }
 
+/** Repeats work once after EIO. A single error, which may stem from any call, does not prove that bytes are lost. */
+export function withSecondTry<T>(work: () => Promise<T>): Promise<T> {
+  return work().catch((error: unknown) => {
+    if (!isUnreadable(error)) throw error;
+    return work();
+  });
+}
+
 /** The file does not exist (ENOENT). */
 export function isMissing(error: unknown): boolean {
   return isStorageError(error, 'IO') && (error.cause as { readonly code?: unknown } | undefined)?.code === 'ENOENT';

@@ -1,6 +1,6 @@
 /** Writes journaled entries back to a log that is not open. Safe to repeat after a crash. */
 import { parentPath } from '../disk/disk.ts';
-import { isStorageError, isUnreadable, StorageError } from '../disk/errors.ts';
+import { isStorageError, isUnreadable, StorageError, withSecondTry } from '../disk/errors.ts';
 import { ActiveSegment } from '../log/active-segment.ts';
 import { type Recovered, recover } from '../log/recovery.ts';
 import type { GroupId } from '../types.ts';
@@ -19,7 +19,9 @@ export async function replayInto(
   const { disk, directory } = context;
   let recovered: Recovered | undefined;
   try {
-    if ((await disk.stat(directory)) !== undefined) recovered = await recover(context, undefined, records);
+    recovered = await withSecondTry(async () =>
+      (await disk.stat(directory)) === undefined ? undefined : await recover(context, undefined, records),
+    );
   } catch (cause) {
     // A defect that one log triggers fails the checkpoint, but does not end the process.
     if (!isStorageError(cause))

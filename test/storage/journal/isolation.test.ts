@@ -32,6 +32,26 @@ describe('after a crash, a log whose directory cannot be read', () => {
   });
 });
 
+test('one I/O error at any call of a replay into closed logs loses no journaled entry', async () => {
+  const before = new ModelDisk();
+  const { a, b } = await startPair(before);
+  await appendTo([a, b]);
+  const failed: string[] = [];
+  for (let failing = 0; failing === failed.length; failing++) {
+    let calls = 0;
+    function onCall({ kind, path }: Call) {
+      if (!/journal-1|logs\/0000000001/.test(path) || calls++ !== failing) return undefined;
+      failed.push(`call ${failing}: ${kind} ${path}`);
+      return 'EIO';
+    }
+    const disk = before.flushedCopy().afterKill({ onCall });
+    await (await startNode(disk)).passTime();
+    const { log } = await (await startNode(disk.flushedCopy())).open(1);
+    expect.soft([log.lastIndex, log.isEndInDoubt], failed.at(-1)).toEqual([2, false]);
+  }
+  expect(failed.length).toBeGreaterThan(20);
+});
+
 test.each([20, 9_000])('a graceful shutdown on a full disk removes the journal (%i bytes)', async (bytes) => {
   const disk = new ModelDisk();
   const { node, a } = await startPair(disk);

@@ -79,4 +79,10 @@ export const TESTED_JOURNAL_MUTANTS: readonly TestedMutant[] = [
       },
     ],
   },
+  {
+    id: 'one-error-taken-for-loss',
+    mistake: 'A replay drops the journaled entries of a log after a single I/O error.',
+    test: 'test/storage/journal/isolation.test.ts',
+    edits: [{ file: 'storage/disk/errors.ts', from: 'return work();', to: 'throw error;' }],
+  },
 ];
