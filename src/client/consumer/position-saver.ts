@@ -227,7 +227,8 @@ export class PositionSaver {
       const choice = chosen?.get(partition);
       if (choice !== undefined && choice.grant !== grant) return [];
       const next = chosen === undefined ? handled : (choice?.next ?? this.#impliedBy(of));
-      if (next === undefined || (next === saved && !moves.isInDoubt)) return [];
+      // After a move back, a delayed request may have restored a higher position.
+      if (next === undefined || (next === saved && next === of.savedMax && !moves.isInDoubt)) return [];
       const mayMoveBack = of.isRewound || choice !== undefined;
       // A record that was delivered again is handled again.
       if (next <= (saved ?? -1) && !mayMoveBack) return [];

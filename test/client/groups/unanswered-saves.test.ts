@@ -107,6 +107,20 @@ test('save() corrects a position that a delayed request has overwritten', async 
   expect(await position()).toBe(4);
 });
 
+test('save() corrects a position that the first attempt of a successful save has overwritten', async () => {
+  const { subscription, link, position } = await startConsumer();
+  let arrive: () => Promise<unknown>;
+  link.faults.push((send) => {
+    arrive = send;
+    return send();
+  });
+  await subscription.save({ 0: 10 });
+  await subscription.save({ 0: 3 });
+  await arrive!();
+  await subscription.save({ 0: 3 });
+  expect(await position()).toBe(3);
+});
+
 test('save() rejects if the partition is lost before the position has moved back', async () => {
   const { subscription, link, failToSave } = await startConsumer();
   await failToSave(10, lostAnswer);
