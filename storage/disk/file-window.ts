@@ -5,7 +5,7 @@
 
 import type { ByteCount } from '../types.ts';
 import { type File, PAGE_BYTES } from './disk.ts';
-import { isUnreadable } from './errors.ts';
+import { isUnreadable, withSecondTry } from './errors.ts';
 
 export const WINDOW_BYTES: number = 1024 * 1024;
 
@@ -39,7 +39,7 @@ export async function readOrNothing(
 ): Promise<Uint8Array> {
   const bytes = new Uint8Array(length);
   try {
-    return bytes.subarray(0, await file.read(position, bytes));
+    return bytes.subarray(0, await withSecondTry(() => file.read(position, bytes)));
   } catch (error) {
     if (isUnreadable(error)) return bytes.subarray(0, 0);
     throw error;

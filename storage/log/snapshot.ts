@@ -23,8 +23,9 @@ import {
   isIntactEnvelope,
   sealEnvelope,
 } from '../disk/envelope.ts';
-import { isUnreadable, StorageError } from '../disk/errors.ts';
+import { isUnreadable, StorageError, withSecondTry } from '../disk/errors.ts';
 import { FieldReader, FieldWriter } from '../disk/fields.ts';
+import { readOrNothing } from '../disk/file-window.ts';
 import { replaceFileBy } from '../disk/small-file.ts';
 import type { LogIndex, Snapshot } from '../types.ts';
 import { type LogPoint, readPoint, writePoint } from './log-point.ts';
@@ -136,12 +137,12 @@ async function readsBack(disk: Disk, path: string, parts: readonly Uint8Array[])
 async function readBody(disk: Disk, path: string): Promise<Uint8Array | undefined> {
   const file = await disk.open(path, 'read');
   try {
-    const bytes = new Uint8Array(await file.bytes());
+    const bytes = new Uint8Array(await withSecondTry(() => file.bytes()));
     let end: number | undefined;
     let sum = 0;
     let at = 0;
     for (const part of partsOf(bytes)) {
-      await file.read(at, part);
+      await withSecondTry(() => file.read(at, part));
       if (at === 0) {
         end = claimedEnd(KIND, part);
         if (end === undefined || end > bytes.length) return undefined;
@@ -178,14 +179,12 @@ export async function listSnapshots(
 async function readClaim(disk: Disk, path: string, own: LogIdentity): Promise<LogPoint | undefined> {
   const file = await disk.open(path, 'read');
   try {
-    const page = new Uint8Array(PAGE_BYTES);
-    const count = await file.read(0, page);
-    const fields = new FieldReader(page.subarray(ENVELOPE_BYTES, Math.max(count, ENVELOPE_BYTES)));
+    const fields = new FieldReader((await readOrNothing(file, 0, PAGE_BYTES)).subarray(ENVELOPE_BYTES));
     const isOwn = fields.text() === own.clusterId && fields.u32() === own.groupId;
     return isOwn ? readPoint(fields) : undefined;
   } catch (error) {
     // The page is damaged. The whole file is then read, and its checksum decides.
-    if (error instanceof RangeError || error instanceof TypeError || isUnreadable(error)) return undefined;
+    if (error instanceof RangeError || error instanceof TypeError) return undefined;
     throw error;
   } finally {
     await file.close();

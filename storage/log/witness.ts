@@ -21,7 +21,7 @@ import {
   envelopeSum,
   SUM_AT,
 } from '../disk/envelope.ts';
-import { isUnreadable } from '../disk/errors.ts';
+import { isUnreadable, withSecondTry } from '../disk/errors.ts';
 import { FieldReader, putU64 } from '../disk/fields.ts';
 import { Semaphore } from '../disk/semaphore.ts';
 import { readWhole, replaceFile } from '../disk/small-file.ts';
@@ -99,8 +99,8 @@ export function decodeWitness(bytes: Uint8Array, file: string): Slots {
 async function readSlots(disk: Disk, path: string): Promise<Slots> {
   let bytes = 0;
   try {
-    bytes = (await disk.stat(path))?.bytes ?? 0;
-    return decodeWitness(bytes === 0 ? new Uint8Array(0) : await readWhole(disk, path), path);
+    bytes = (await withSecondTry(() => disk.stat(path)))?.bytes ?? 0;
+    return decodeWitness(bytes === 0 ? new Uint8Array(0) : await withSecondTry(() => readWhole(disk, path)), path);
   } catch (error) {
     // An unreadable sector must not keep the node from starting.
     if (!isUnreadable(error)) throw error;

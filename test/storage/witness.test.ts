@@ -48,8 +48,10 @@ test.each<[string, (bytes: Uint8Array) => Uint8Array]>([
 
 test('an unreadable file puts every log in doubt, and the next save replaces all its slots', async () => {
   const { disk } = await saved([1, 2, 3]);
-  vi.spyOn(disk, 'open').mockRejectedValueOnce(new StorageError('IO', 'unreadable', { cause: { code: 'EIO' } }));
+  const open = vi.spyOn(disk, 'open');
+  open.mockRejectedValue(new StorageError('IO', 'unreadable', { cause: { code: 'EIO' } }));
   const witness = await Witness.load(disk, '/', [3]);
+  open.mockRestore();
   expect(witness.endOf(3)?.segmentId).toBe(Number.MAX_SAFE_INTEGER);
   witness.note(3, { segmentId: 1, index: 35 });
   await witness.save();

@@ -32,24 +32,70 @@ describe('after a crash, a log whose directory cannot be read', () => {
   });
 });
 
-test('one I/O error at any call of a replay into closed logs loses no journaled entry', async () => {
-  const before = new ModelDisk();
-  const { a, b } = await startPair(before);
-  await appendTo([a, b]);
-  const failed: string[] = [];
-  for (let failing = 0; failing === failed.length; failing++) {
-    let calls = 0;
-    function onCall({ kind, path }: Call) {
-      if (!/journal-1|logs\/0000000001/.test(path) || calls++ !== failing) return undefined;
-      failed.push(`call ${failing}: ${kind} ${path}`);
-      return 'EIO';
+describe('after a crash', () => {
+  async function crashed(shape: string): Promise<{ disk: ModelDisk; lastIndex: number }> {
+    const disk = new ModelDisk();
+    const { node, a, b } = await startPair(disk);
+    const snapshotIndex = shape === 'new' ? 0 : await a.snapshot();
+    if (shape === 'trimmed') {
+      await a.trim(snapshotIndex + 1);
+      node.mayJournal = false;
+      await appendTo([a]);
+      node.mayJournal = true;
     }
-    const disk = before.flushedCopy().afterKill({ onCall });
-    await (await startNode(disk)).passTime();
-    const { log } = await (await startNode(disk.flushedCopy())).open(1);
-    expect.soft([log.lastIndex, log.isEndInDoubt], failed.at(-1)).toEqual([2, false]);
+    await appendTo([a, b]);
+    await appendTo([a, b]);
+    await node.directory.saveWitness();
+    return { disk, lastIndex: shape === 'trimmed' ? 4 : 3 };
   }
-  expect(failed.length).toBeGreaterThan(20);
+
+  async function endAfterPowerCut(disk: ModelDisk): Promise<[number, boolean]> {
+    const { log } = await (await startNode(disk.flushedCopy())).open(1);
+    return [log.lastIndex, log.isEndInDoubt];
+  }
+
+  /** Fails the first call, then the second, and so on, each time in a new copy of the disk. */
+  async function failEachCall(before: ModelDisk, start: (disk: ModelDisk) => Promise<void>, lastIndex: number) {
+    const failed: string[] = [];
+    for (let failing = 0; failing === failed.length; failing++) {
+      let calls = 0;
+      function onCall({ kind, path }: Call) {
+        if (calls++ !== failing) return undefined;
+        failed.push(`call ${failing}: ${kind} ${path}`);
+        return 'EIO';
+      }
+      const disk = before.flushedCopy().afterKill({ onCall });
+      // CORRUPT would make the node discard its replica.
+      await start(disk).catch(({ code }) => expect.soft(['IO', 'FLUSH_FAILED'], failed.at(-1)).toContain(code));
+      expect.soft(await endAfterPowerCut(disk), failed.at(-1)).toEqual([lastIndex, false]);
+    }
+    expect(failed.length).toBeGreaterThan(20);
+  }
+
+  describe.each(['new', 'rolled', 'trimmed'])('one I/O error at any call loses no entry of a %s log', (shape) => {
+    test('that stays closed', async () => {
+      const { disk, lastIndex } = await crashed(shape);
+      await failEachCall(disk, async (copy) => (await startNode(copy)).passTime(), lastIndex);
+    });
+
+    test('that is opened', async () => {
+      const { disk, lastIndex } = await crashed(shape);
+      async function open(copy: ModelDisk) {
+        const node = await startNode(copy);
+        await (await node.open(1)).log.verifySnapshots();
+        await node.passTime();
+      }
+      await failEachCall(disk, open, lastIndex);
+    });
+  });
+
+  test('a journal that cannot be closed is kept', async () => {
+    const { disk: before, lastIndex } = await crashed('new');
+    const onCall = ({ kind, path }: Call) => (kind === 'close' && path.endsWith('journal-1') ? 'EIO' : undefined);
+    const disk = before.afterKill({ onCall });
+    await expect(startNode(disk)).rejects.toThrow(/EIO/);
+    expect(await endAfterPowerCut(disk)).toEqual([lastIndex, false]);
+  });
 });
 
 test.each([20, 9_000])('a graceful shutdown on a full disk removes the journal (%i bytes)', async (bytes) => {
