@@ -69,6 +69,7 @@ async function transfer(producer, batch, next) {
 
 async function eachBatch({ batch, resolveOffset }) {
   const { partition } = batch;
+  console.log(`batch ${new Date().toISOString()} partition ${partition} offset ${batch.firstOffset()}`);
   try {
     let writer = writers.get(partition) ?? (await takeOver(partition));
     if (writer.count++ % 3 === 0) {
@@ -91,9 +92,17 @@ async function eachBatch({ batch, resolveOffset }) {
   }
 }
 
+/** KafkaJS does not repeat the metadata request of subscribe() if its connection closes. */
+async function subscribe() {
+  await consumer.subscribe({ topic, fromBeginning: true }).catch((error) => {
+    if (!error.retriable) throw error;
+    return sleep(retry.maxRetryTime).then(subscribe);
+  });
+}
+
 async function run() {
   await consumer.connect();
-  await consumer.subscribe({ topic, fromBeginning: true });
+  await subscribe();
   await consumer.run({ autoCommit: false, eachBatchAutoResolve: false, eachBatch });
 }
 

@@ -3,6 +3,7 @@
  * take turns. Each output topic must get exactly one record per input, whose value begins with that number.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { onTestFailed } from 'vitest';
 import type { Properties } from '../../../../bench/kafka/apache-kafka.ts';
 import { driverOf, IDEMPOTENT } from '../../clients/drivers.ts';
 import type { Program } from '../../support/program.ts';
@@ -44,6 +45,7 @@ export class Pipeline {
   readonly #instances: Program[];
   #inputs = 0;
   #crashes = 0;
+  #lastRead = 'no read';
 
   static async start(site: Site, name: string, application: Application, instances = 2): Promise<Pipeline> {
     const settings = { 'bootstrap.servers': site.bootstrap, ...(await site.addUser(name)) };
@@ -59,6 +61,7 @@ export class Pipeline {
     const settings = { ...launch.settings, ...IDEMPOTENT, partitioner: 'murmur2' };
     this.#feeder = driverOf('confluent-kafka', launch.site)('produce', `${this.name}-in`, settings);
     this.#instances = Array.from({ length: instances }, (_, instance) => application.start({ ...launch, instance }));
+    onTestFailed(() => console.error(`--- ${this.name}\n${this.#lastRead}`));
   }
 
   /** Sends one input for each key. */
@@ -75,6 +78,7 @@ export class Pipeline {
       const hasAllKeys = async (): Promise<boolean> => {
         const inputs = (await this.#launch.site.read(topic)).map((value) => Number.parseInt(value, 10));
         const keys = new Set(inputs.filter((input) => input >= from).map((input) => input % KEYS));
+        this.#lastRead = `at ${new Date().toISOString()}, ${topic} had new inputs of the keys [${[...keys]}]`;
         return keys.size === KEYS || (await sleep(READ_PAUSE_MS, false));
       };
       await this.#instances[0]!.until(`input ${from} to reach ${topic}`, hasAllKeys);
