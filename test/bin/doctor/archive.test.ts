@@ -61,13 +61,13 @@ test('the doctor compares the claims with the members, and cat prints what consu
     { value: 'x'.repeat(40_000) },
   ];
   for (const _ of 'abcd') await run('produce t --json', records.map((record) => JSON.stringify(record)).join('\n'));
-  const hasObject = (): boolean => readdirSync(url, { recursive: true }).some((name) => /\.records$/.test(`${name}`));
-  await eventually(hasObject, { what: 'an upload' });
-  const folder = join(url, readdirSync(url)[0]!);
-  for (const flags of ['--json --nulls', '--json', '-f %o|%K|%k|%h|%T|%s']) {
-    const { stdout } = await logdriveOk(['archive', 'cat', folder, 't', '-n', '5', ...flags.split(' ')]);
-    expect(String(stdout)).toBe(await run(`consume t -e -n 5 ${flags}`));
-  }
+  const folder = join(url, await eventually(() => readdirSync(url)[0], { what: 'the folder of the cluster' }));
+  const cat = async (flags: string): Promise<string> =>
+    String((await logdriveOk(['archive', 'cat', folder, 't', '-n', '5', ...flags.split(' ')])).stdout);
+  // The first segment may be sealed by age before the fifth record arrives.
+  await eventually(async () => (await cat('-f %o')).includes('4'), { what: 'the upload of five records' });
+  for (const flags of ['--json --nulls', '--json', '-f %o|%K|%k|%h|%T|%s'])
+    expect(await cat(flags)).toBe(await run(`consume t -e -n 5 ${flags}`));
 
   expect(await check()).toEqual([expect.stringMatching(/^ok: wrote/), 'ok: every member has one']);
   expect(await doctor(dataDir, {})).toEqual(['warning: not checked']);
