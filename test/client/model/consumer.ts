@@ -100,6 +100,7 @@ export class Consumer implements Owner {
       ...someOf(world, { expiresAfterMs: EXPIRES_MS, signal: this.#stop.signal }),
       ...drawShared(world),
       ...(isLast && { onTrimmed: 'earliest' as const, onUndecodable: 'skip' as const }),
+      ...(isLast && world.topic.kind === 'compacted' && { onMissedDeletions: 'warn' as const }),
       onGained: (partitions: readonly number[]) => this.#onGained(partitions),
       onLost: (partitions: readonly number[]) => this.#onLost(partitions),
     });

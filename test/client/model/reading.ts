@@ -43,7 +43,7 @@ export function drawShared(world: World): SharedOptions {
     markers: random.chance(0.8),
     keepKeyOrder: random.chance(0.5),
   });
-  // The topic is not compacted, so no trim or marker may be taken for a missed deletion.
+  // With 'warn', the model would not notice a trim or marker that is taken for a missed deletion.
   return { ...drawn, onMissedDeletions: 'error' };
 }
 

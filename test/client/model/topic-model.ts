@@ -79,6 +79,12 @@ export class TopicModel {
     return this.hasRetention ? this.partitions[partition]!.oldBelow : 0;
   }
 
+  /** Whether compaction may have removed a tombstone at this offset or later. */
+  mayLackTombstone(partition: number, from: number): boolean {
+    const { entries, oldBelow } = this.partitions[partition]!;
+    return this.kind === 'compacted' && entries.slice(from, oldBelow).some(({ text }) => text === '');
+  }
+
   /** The lowest offset at which a reader that starts now can begin. */
   lowestStart(start: StartAt, partition: number): number {
     return this.#resolve(start, partition, this.partitions[partition]!.acknowledged);

@@ -136,7 +136,8 @@ export class Track {
     const position = this.positionAfter(this.delivered);
     const failed = `${name} failed with ${code} in partition ${this.partition} at ${offset}`;
     if (code === 'TRIMMED') {
-      check(onTrimmed === 'error' && position.low < topic.trimmedBelow(this.partition), () => failed);
+      const isBelowTrim = onTrimmed === 'error' && position.low < topic.trimmedBelow(this.partition);
+      check(isBelowTrim || topic.mayLackTombstone(this.partition, position.low), () => failed);
       return;
     }
     const isUndecodable = topic.partitions[this.partition]!.entries[offset!]?.isUndecodable === true;
