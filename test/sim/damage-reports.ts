@@ -7,8 +7,8 @@ import { isPlacedOn } from '../../src/machines/index.ts';
 import { LogError } from '../../src/protocol/index.ts';
 import { isStorageError } from '../../storage/index.ts';
 import type { Harm } from './faults/harm.ts';
-import { isMarked, isWitnessed, loseLog, loseReplica } from './faults/log-files.ts';
-import { type ReplicaView, type View, Violation } from './invariants/view.ts';
+import { groupFiles, isMarked, isWitnessed, loseLog, loseReplica } from './faults/log-files.ts';
+import { type View, Violation } from './invariants/view.ts';
 import type { SimCluster } from './world/cluster.ts';
 import type { LogLine } from './world/process.ts';
 
@@ -36,8 +36,6 @@ export class DamageReports {
   readonly #parts: DamageReportsParts;
   /** Partitions that a node has stopped because of damage whose extent recovery cannot know. */
   readonly #stopped = new Set<string>();
-  /** The replicas whose logs the operator has removed. */
-  readonly #removed: ReplicaView[] = [];
 
   constructor(parts: DamageReportsParts) {
     this.#parts = parts;
@@ -48,14 +46,14 @@ export class DamageReports {
     return this.#parts.harm.damagedGroups(node).filter((id) => this.#stopped.has(`${node}/${id}`));
   }
 
-  /** A node reports a removed log only when it opens that log, which it never does if the replica has moved away. */
+  /** A node reports a missing log only when it opens that log, which it never does if the replica has moved away. */
   forgetMoved(): void {
-    const { view } = this.#parts;
-    for (const replica of this.#removed) {
-      const { node, group } = replica.observed;
-      if (view.groups.get(group)?.replicas.get(node) !== replica) continue;
-      const placed = view.catalog.partitionOf(group);
-      if (placed !== undefined && !isPlacedOn(placed, node)) view.lose(node, group);
+    const { cluster, view } = this.#parts;
+    for (const { id, replicas } of view.groups.values()) {
+      const placed = view.catalog.partitionOf(id);
+      if (placed === undefined) continue;
+      for (const node of replicas.keys())
+        if (!isPlacedOn(placed, node) && groupFiles(cluster.node(node), [id]).length === 0) view.lose(node, id);
     }
   }
 
@@ -122,8 +120,6 @@ export class DamageReports {
     const extent = (['file', 'log', 'replica'] as const)[crashes.length % 3];
     if (extent === 'file' || !isWitnessed(node, group)) return;
     (extent === 'log' ? loseLog : loseReplica)(node, group);
-    const replica = this.#parts.view.groups.get(group)?.replicas.get(id);
-    if (replica !== undefined) this.#removed.push(replica);
     // A marked replica has no vote already, so it gets an empty log without another report.
     if (isMarked(node, group)) this.#parts.view.lose(id, group);
   }
