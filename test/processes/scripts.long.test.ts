@@ -39,7 +39,7 @@ const RUNS: Readonly<Record<string, readonly [readonly string[], RegExp]>> = {
     ['1', '10', 'today'],
     /(client: \d+ calls, 0 failed.*){2}\n0 acknowledged values lost, 0 repeated/s,
   ],
-  mutants: [['--only', 'lease-kept-in-pause'], /lease-kept-in-pause: a lease > .*AssertionError/],
+  mutants: [['--only', 'dedupe-off'], /^dedupe-off: seed \d+: .*\n1 of 1 mutants found\n$/s],
 };
 
 /** Scripts that are started elsewhere, with the file that does it. */
@@ -74,6 +74,5 @@ test.for(Object.entries(RUNS))('npm run %s', { timeout: TIMEOUT_MS }, ([name, [a
   expect(printed).toMatch(output);
   // Calls without retries fail if a second node stalls during a restart. See rolling-upgrade.long.test.ts.
   const hasFailedCalls = name === 'rolling-upgrade' && / calls, [1-9]\d* failed/.test(printed);
-  // The exit code of `mutants` also depends on the recorded results of all other mutants.
-  if (name !== 'mutants') expect(status, printed).toBe(hasFailedCalls ? 1 : 0);
+  expect(status, printed).toBe(hasFailedCalls ? 1 : 0);
 });

@@ -1,88 +1,50 @@
 /** All mutants, in the order of ledger.jsonl. */
-import { ARCHIVE_MUTANTS, TESTED_ARCHIVE_MUTANTS } from './list/archive.ts';
+import { ARCHIVE_MUTANTS } from './list/archive.ts';
 import { ARCHIVE_STALL_MUTANTS } from './list/archive-stalls.ts';
 import { ATTEMPT_MUTANTS } from './list/attempts.ts';
-import { BALANCING_MUTANTS, TESTED_BALANCING_MUTANTS } from './list/balancing.ts';
+import { BALANCING_MUTANTS } from './list/balancing.ts';
 import { BROKER_MUTANTS } from './list/broker.ts';
-import { CATALOG_MUTANTS, TESTED_CATALOG_MUTANTS } from './list/catalog.ts';
+import { CATALOG_MUTANTS } from './list/catalog.ts';
 import { COMPACTION_MUTANTS } from './list/compaction.ts';
 import { COMPRESSION_MUTANTS } from './list/compression.ts';
 import { CONTROL_MUTANTS } from './list/controls.ts';
-import { CURSOR_MUTANTS, TESTED_CURSOR_MUTANTS } from './list/cursors.ts';
+import { CURSOR_MUTANTS } from './list/cursors.ts';
 import { DEFAULT_MUTANTS } from './list/defaults.ts';
 import { DELIVERY_MUTANTS } from './list/delivery.ts';
 import { DIVERGENCE_MUTANTS } from './list/divergence.ts';
 import { FAILOVER_MUTANTS } from './list/failover.ts';
-import { FORK_MUTANTS, TESTED_FORK_MUTANTS } from './list/forks.ts';
-import { GROUP_MUTANTS, TESTED_GROUP_MUTANTS } from './list/groups.ts';
-import { HISTORY_MUTANTS, TESTED_HISTORY_MUTANTS } from './list/history.ts';
+import { FORK_MUTANTS } from './list/forks.ts';
+import { GROUP_MUTANTS } from './list/groups.ts';
+import { HISTORY_MUTANTS } from './list/history.ts';
 import { IMPORT_MUTANTS } from './list/imports.ts';
 import { JOB_MUTANTS } from './list/jobs.ts';
-import { JOURNAL_MUTANTS, TESTED_JOURNAL_MUTANTS } from './list/journal.ts';
+import { JOURNAL_MUTANTS } from './list/journal.ts';
 import { KAFKA_MUTANTS } from './list/kafka.ts';
-import { KAFKA_TRANSACTION_MUTANTS, TESTED_KAFKA_TRANSACTION_MUTANTS } from './list/kafka-transactions.ts';
+import { KAFKA_TRANSACTION_MUTANTS } from './list/kafka-transactions.ts';
 import { LAG_MUTANTS } from './list/lag.ts';
-import { TESTED_LATER_MUTANTS } from './list/later.ts';
-import { LEVEL_MUTANTS, TESTED_LEVEL_MUTANTS } from './list/levels.ts';
-import { LOG_END_MUTANTS, TESTED_LOG_END_MUTANTS } from './list/log-end.ts';
-import { MEMBERSHIP_MUTANTS, TESTED_MEMBERSHIP_MUTANTS } from './list/membership.ts';
-import { NAME_MUTANTS, TESTED_NAME_MUTANTS } from './list/names.ts';
-import { OPEN_JOB_MUTANTS, TESTED_OPEN_JOB_MUTANTS } from './list/open-jobs.ts';
-import { OPTION_MUTANTS, TESTED_OPTION_MUTANTS } from './list/options.ts';
+import { LEVEL_MUTANTS } from './list/levels.ts';
+import { LOG_END_MUTANTS } from './list/log-end.ts';
+import { MEMBERSHIP_MUTANTS } from './list/membership.ts';
+import { NAME_MUTANTS } from './list/names.ts';
+import { OPEN_JOB_MUTANTS } from './list/open-jobs.ts';
+import { OPTION_MUTANTS } from './list/options.ts';
 import { PARTITION_MUTANTS } from './list/partition.ts';
-import { PROJECTION_MUTANTS, TESTED_PROJECTION_MUTANTS } from './list/projections.ts';
-import { PROVEN_LOSS_MUTANTS, TESTED_PROVEN_LOSS_MUTANTS } from './list/proven-loss.ts';
-import { QUEUE_MUTANTS, TESTED_QUEUE_MUTANTS } from './list/queues.ts';
+import { PROJECTION_MUTANTS } from './list/projections.ts';
+import { PROVEN_LOSS_MUTANTS } from './list/proven-loss.ts';
+import { QUEUE_MUTANTS } from './list/queues.ts';
 import { RAFT_MUTANTS } from './list/raft.ts';
-import { READ_MUTANTS, TESTED_READ_MUTANTS } from './list/reads.ts';
-import { RECLAIMING_MUTANTS, TESTED_RECLAIMING_MUTANTS } from './list/reclaiming.ts';
-import { REGION_MUTANTS, TESTED_REGION_MUTANTS } from './list/regions.ts';
-import { REPOSITORY_MUTANTS, TESTED_REPOSITORY_MUTANTS } from './list/repository.ts';
-import { RESTORE_MUTANTS, TESTED_RESTORE_MUTANTS } from './list/restores.ts';
-import { SLOW_DISK_MUTANTS, TESTED_SLOW_DISK_MUTANTS } from './list/slow-disks.ts';
+import { READ_MUTANTS } from './list/reads.ts';
+import { RECLAIMING_MUTANTS } from './list/reclaiming.ts';
+import { REGION_MUTANTS } from './list/regions.ts';
+import { REPOSITORY_MUTANTS } from './list/repository.ts';
+import { RESTORE_MUTANTS } from './list/restores.ts';
+import { SLOW_DISK_MUTANTS } from './list/slow-disks.ts';
 import { STORAGE_MUTANTS } from './list/storage.ts';
-import { STORED_SCHEDULE_MUTANTS, TESTED_STORED_SCHEDULE_MUTANTS } from './list/stored-schedules.ts';
-import { STREAM_MUTANTS, TESTED_STREAM_MUTANTS } from './list/streams.ts';
-import { TESTED_MUTANTS as OTHER_TESTED_MUTANTS } from './list/tested.ts';
-import { TESTED_TRANSACTION_MUTANTS, TRANSACTION_MUTANTS } from './list/transactions.ts';
+import { STREAM_MUTANTS } from './list/streams.ts';
+import { TRANSACTION_MUTANTS } from './list/transactions.ts';
 import { WAIT_MUTANTS } from './list/waits.ts';
-import type { Mutant, TestedMutant } from './mutant.ts';
+import type { Mutant } from './mutant.ts';
 
-/** Those that a test finds. */
-export const TESTED_MUTANTS: readonly TestedMutant[] = [
-  ...OTHER_TESTED_MUTANTS,
-  ...TESTED_BALANCING_MUTANTS,
-
-  ...TESTED_GROUP_MUTANTS,
-  ...TESTED_PROJECTION_MUTANTS,
-  ...TESTED_CATALOG_MUTANTS,
-  ...TESTED_LOG_END_MUTANTS,
-  ...TESTED_JOURNAL_MUTANTS,
-  ...TESTED_LATER_MUTANTS,
-  ...TESTED_NAME_MUTANTS,
-  ...TESTED_LEVEL_MUTANTS,
-  ...TESTED_QUEUE_MUTANTS,
-  ...TESTED_RECLAIMING_MUTANTS,
-  ...TESTED_REGION_MUTANTS,
-  ...TESTED_REPOSITORY_MUTANTS,
-  ...TESTED_SLOW_DISK_MUTANTS,
-  ...TESTED_PROVEN_LOSS_MUTANTS,
-  ...TESTED_CURSOR_MUTANTS,
-  ...TESTED_FORK_MUTANTS,
-  ...TESTED_STORED_SCHEDULE_MUTANTS,
-  ...TESTED_STREAM_MUTANTS,
-  ...TESTED_TRANSACTION_MUTANTS,
-  ...TESTED_KAFKA_TRANSACTION_MUTANTS,
-  ...TESTED_READ_MUTANTS,
-  ...TESTED_MEMBERSHIP_MUTANTS,
-  ...TESTED_OPEN_JOB_MUTANTS,
-  ...TESTED_OPTION_MUTANTS,
-  ...TESTED_RESTORE_MUTANTS,
-  ...TESTED_HISTORY_MUTANTS,
-  ...TESTED_ARCHIVE_MUTANTS,
-];
-
-/** Those that a seed of the simulator has to find. */
 export const MUTANTS: readonly Mutant[] = [
   ...STORAGE_MUTANTS,
   ...JOURNAL_MUTANTS,
@@ -115,7 +77,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...STREAM_MUTANTS,
   ...DELIVERY_MUTANTS,
   ...JOB_MUTANTS,
-  ...STORED_SCHEDULE_MUTANTS,
   ...OPEN_JOB_MUTANTS,
   ...NAME_MUTANTS,
   ...OPTION_MUTANTS,

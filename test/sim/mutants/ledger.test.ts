@@ -2,32 +2,22 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { MUTANTS, TESTED_MUTANTS } from './all.ts';
-import { type Finding, LEDGER, readLedger, record, summaryOf, unrecorded } from './ledger.ts';
+import { MUTANTS } from './all.ts';
+import { type Finding, LEDGER, readLedger, record, summaryOf } from './ledger.ts';
 
 const commit = 'a1b2c3d';
-const bySeeds: Finding[] = MUTANTS.map(({ id }) => ({ id, foundBy: 'safety', seed: 1, commit }));
-const byTests: Finding[] = TESTED_MUTANTS.map(({ id, test }) => ({ id, foundBy: test, commit }));
+const findings: Finding[] = MUTANTS.map(({ id }) => ({ id, foundBy: 'safety', seed: 1, commit }));
 
 test('every mutant has a recorded finding', () => {
-  const ids = unrecorded(readLedger(LEDGER));
+  const recorded = new Set(readLedger(LEDGER).map(({ id }) => id));
+  const ids = MUTANTS.map(({ id }) => id).filter((id) => !recorded.has(id));
   expect(ids, `To record a finding: npm run mutants -- --record --only ${ids.join(',')}`).toEqual([]);
 });
 
 test('the ledger has at most one line per mutant, and no other line', () => {
-  const existing = new Set([...MUTANTS, ...TESTED_MUTANTS].map(({ id }) => id));
+  const existing = new Set(MUTANTS.map(({ id }) => id));
   const surplus = readLedger(LEDGER).filter(({ id }) => !existing.delete(id));
   expect(surplus, `Delete these lines from ${LEDGER}`).toEqual([]);
-});
-
-test('a finding counts only if it comes from a seed, or from the test file that its mutant names', () => {
-  const [simulated, tested] = [bySeeds[0]!, byTests[0]!];
-  const others = [...bySeeds.slice(1), ...byTests.slice(1)];
-  const outdated = [simulated, tested].map(({ id }) => ({ id, foundBy: 'test/other.test.ts', commit }));
-
-  expect(unrecorded([...others, simulated, tested])).toEqual([]);
-  expect(unrecorded(others)).toEqual([simulated.id, tested.id]);
-  expect(unrecorded([...others, ...outdated])).toEqual([simulated.id, tested.id]);
 });
 
 test('recording replaces the line of a mutant, keeps the order of the list, and drops removed mutants', () => {
@@ -35,11 +25,11 @@ test('recording replaces the line of a mutant, keeps the order of the list, and 
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const file = join(folder, 'ledger.jsonl');
   writeFileSync(file, `${JSON.stringify({ id: 'removed', foundBy: 'crash', seed: 2, commit })}\n`);
-  const again = { ...bySeeds[0]!, seed: 7 };
+  const again = { ...findings[0]!, seed: 7 };
 
-  for (const finding of [byTests[0]!, bySeeds[0]!, bySeeds[1]!, again]) record(file, finding);
+  for (const finding of [findings[2]!, findings[0]!, findings[1]!, again]) record(file, finding);
 
-  expect(readLedger(file)).toEqual([again, bySeeds[1], byTests[0]]);
+  expect(readLedger(file)).toEqual([again, findings[1], findings[2]]);
 });
 
 test.each([

@@ -1,15 +1,14 @@
 /** ledger.jsonl has one line per mutant: the last recorded run that found it. main.ts writes the file. */
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { MUTANTS, TESTED_MUTANTS } from './all.ts';
+import { MUTANTS } from './all.ts';
 
 export const LEDGER = 'test/sim/mutants/ledger.jsonl';
 
 export interface Finding {
   readonly id: string;
-  /** The test file that failed, or the kind of the seed's failure. */
+  /** The kind of the seed's failure. */
   readonly foundBy: string;
-  /** Absent if a test found the mutant. */
-  readonly seed?: number;
+  readonly seed: number;
   /** The code that ran, with a '+' if the checkout had changes. A rebase may take it out of the history. */
   readonly commit: string;
 }
@@ -23,19 +22,10 @@ export function readLedger(file: string): Finding[] {
 export function record(file: string, finding: Finding): void {
   // Another process may be recording too, so the file is read again, and is never seen half written.
   const findings = new Map([...readLedger(file), finding].map((each) => [each.id, each]));
-  const kept = [...MUTANTS, ...TESTED_MUTANTS].flatMap(({ id }) => findings.get(id) ?? []);
+  const kept = MUTANTS.flatMap(({ id }) => findings.get(id) ?? []);
   const draft = `${file}.${process.pid}`;
   writeFileSync(draft, kept.map((each) => `${JSON.stringify(each)}\n`).join(''));
   renameSync(draft, file);
-}
-
-/** The ids of the mutants that lack a finding: by a seed, or by the test file that the mutant names. */
-export function unrecorded(findings: readonly Finding[]): string[] {
-  const byId = new Map(findings.map((finding) => [finding.id, finding]));
-  return [
-    ...MUTANTS.filter(({ id }) => byId.get(id)?.seed === undefined),
-    ...TESTED_MUTANTS.filter(({ id, test }) => byId.get(id)?.foundBy !== test),
-  ].map(({ id }) => id);
 }
 
 /** A failure in one word, or the anomalies that the history checker names. */

@@ -5,14 +5,12 @@
  */
 import { execFileSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
-import { MUTANTS, TESTED_MUTANTS } from './all.ts';
+import { MUTANTS } from './all.ts';
 import { type Finding, LEDGER, readLedger, record, summaryOf } from './ledger.ts';
-import type { Mutant, TestedMutant } from './mutant.ts';
+import type { Mutant } from './mutant.ts';
 import { MutantSimulator } from './simulate-mutant.ts';
 import { sliceOfDay } from './slice.ts';
-import { MutantTester } from './test-mutant.ts';
 
-const ALL: readonly (Mutant | TestedMutant)[] = [...MUTANTS, ...TESTED_MUTANTS];
 const PRINTED_LENGTH_MAX = 500;
 
 const { values } = parseArgs({
@@ -23,7 +21,6 @@ const { values } = parseArgs({
     seeds: { type: 'string', default: '5000' },
     minutes: { type: 'string', default: '120' },
     with: { type: 'string' },
-    title: { type: 'string' },
     record: { type: 'boolean', default: false },
   },
 });
@@ -35,9 +32,9 @@ if (values.slice !== undefined && !/^[1-9]\d*$/.test(values.slice)) {
 /** The mutants of --only, each with the seed that follows its id. */
 const only = new Map(values.only?.split(',').map((word) => word.split(':') as [id: string, seed: string | undefined]));
 const firstSeeds = [...only.values(), values.seed].filter((seed) => seed !== undefined);
-const named = values.only === undefined ? ALL.map(({ id }) => id) : [...only.keys()];
+const named = values.only === undefined ? MUTANTS.map(({ id }) => id) : [...only.keys()];
 const wanted = values.slice === undefined ? named : sliceOfDay(named, Number(values.slice), Date.now());
-const unknown = named.filter((id) => !ALL.some((mutant) => mutant.id === id));
+const unknown = named.filter((id) => !MUTANTS.some((mutant) => mutant.id === id));
 if (unknown.length > 0 || ![...firstSeeds, values.seeds].every((text) => Number(text) >= 1) || !(limits.minutes > 0)) {
   const given = [...unknown, ...firstSeeds, values.seeds, values.minutes].join(', ');
   process.stderr.write(`unknown mutant, or a limit that is not a positive number: ${given}\n`);
@@ -47,21 +44,17 @@ if (unknown.length > 0 || ![...firstSeeds, values.seeds].every((text) => Number(
 const root = process.cwd();
 const commit = codeState();
 const recorded = new Map(readLedger(LEDGER).map((finding) => [finding.id, finding]));
-const chosen = ALL.filter(({ id }) => isWanted(id));
+const chosen = MUTANTS.filter(({ id }) => isWanted(id));
 const missed: string[] = [];
 const simulator = new MutantSimulator(root);
-const tester = new MutantTester(root, values.title === undefined ? undefined : new RegExp(values.title));
 try {
   for (const mutant of chosen) {
     // One mutant that cannot run must not end a run of hours.
-    const finding = await ('test' in mutant ? findByTest(mutant) : findBySeed(mutant)).catch((error: unknown) =>
-      print(mutant, `NO VERDICT: ${error}`),
-    );
+    const finding = await findBySeed(mutant).catch((error: unknown) => print(mutant, `NO VERDICT: ${error}`));
     if (finding === undefined) missed.push(mutant.id);
     else if (values.record) record(LEDGER, finding);
   }
 } finally {
-  await tester.close();
   await simulator.close();
 }
 
@@ -91,12 +84,6 @@ async function findBySeed(mutant: Mutant): Promise<Finding | undefined> {
   if (verdict.kind === 'survived') return print(mutant, `SURVIVED (seeds run: ${verdict.seeds})`);
   print(mutant, `seed ${verdict.seed}: ${verdict.failure}`);
   return { id: mutant.id, foundBy: summaryOf(verdict.failure), seed: verdict.seed, commit };
-}
-
-async function findByTest(mutant: TestedMutant): Promise<Finding | undefined> {
-  const failure = await tester.failureWith(mutant);
-  print(mutant, failure ?? 'SURVIVED');
-  return failure === undefined ? undefined : { id: mutant.id, foundBy: mutant.test, commit };
 }
 
 /** The beginning of a failure shows whether the mistake has caused it, or has only changed the seed's history. */

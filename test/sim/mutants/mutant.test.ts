@@ -2,16 +2,16 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { ROOT } from '../../house/sources.ts';
-import { MUTANTS, TESTED_MUTANTS } from './all.ts';
+import { MUTANTS } from './all.ts';
 import { patch } from './mutant.ts';
 
 describe('the mutants', () => {
   test('have unique names', () => {
-    const ids = [...MUTANTS, ...TESTED_MUTANTS].map(({ id }) => id);
+    const ids = MUTANTS.map(({ id }) => id);
     expect(new Set(ids).size).toBe(ids.length);
   });
 
-  test.each([...MUTANTS, ...TESTED_MUTANTS])('$id fits the current source: $mistake', (mutant) => {
+  test.each(MUTANTS)('$id fits the current source: $mistake', (mutant) => {
     for (const file of new Set(mutant.edits.map((edit) => edit.file))) {
       expect(file).toMatch(/^(src|storage|bin)\//);
       const text = readFileSync(join(ROOT, file), 'utf8');

@@ -24,12 +24,6 @@ export interface Mutant {
   readonly alone?: readonly string[];
 }
 
-/** One that the simulation cannot show. */
-export interface TestedMutant extends Mutant {
-  /** The test file that fails with it. */
-  readonly test: string;
-}
-
 /** The text with every edit for `file` made, and without comment lines. @throws Error when an edit does not fit. */
 export function patch(text: string, file: string, mutant: Mutant | undefined): string {
   let patched = withoutCommentLines(text);

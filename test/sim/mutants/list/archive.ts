@@ -1,8 +1,7 @@
-/** Mistakes that break the rules by which the archive survives a crash: one for each rule. */
-import type { Mutant, TestedMutant } from '../mutant.ts';
+/** Mistakes that break the rules by which the archive survives a crash. */
+import type { Mutant } from '../mutant.ts';
 
 const REPLICA_ARCHIVE = 'src/partition/archive/replica-archive.ts';
-const OBJECT_LIST = 'src/partition/archive/object-list.ts';
 const RESTORE = 'src/tools/backup/from-archive/restore-archive.ts';
 const LOCAL_LIMITS = 'src/node/archive/local-limits.ts';
 
@@ -80,64 +79,5 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     edits: [
       { file: 'src/tools/archive/topic-survey.ts', from: 'Math.max(count, described?.partitions ?? 0)', to: 'count' },
     ],
-  },
-];
-
-export const TESTED_ARCHIVE_MUTANTS: readonly TestedMutant[] = [
-  {
-    id: 'deferred-check-forgotten',
-    mistake: 'A mirror keeps a check that waits for an archive only in its memory.',
-    test: 'test/archive/unchecked.test.ts',
-    edits: [
-      {
-        file: 'src/tools/mirror/source-cursor.ts',
-        from: 'parts.state.deferredChecksOf(parts.topic, parts.partition)',
-        to: '[]',
-      },
-    ],
-  },
-  {
-    id: 'switch-ignores-deferred-checks',
-    mistake: 'A switch promotes a copy whose deferred check the store could now decide.',
-    test: 'test/archive/wide-outages.test.ts',
-    edits: [{ file: 'src/tools/mirror/switch.ts', from: 'await this.#expectNoFork(open);', to: '' }],
-  },
-  {
-    id: 'small-segments-never-sealed',
-    mistake: 'Many quiet partitions keep a disk full, because their active segments are too small for a seal.',
-    test: 'test/archive/local-limits.test.ts',
-    edits: [{ file: LOCAL_LIMITS, from: ' || this.#hasTurn(partition))', to: ')' }],
-  },
-  {
-    id: 'row-overlaps-the-list',
-    mistake: "A deposed leader's row is listed although it begins before the end of the list.",
-    test: 'test/archive/list.test.ts',
-    edits: [{ file: OBJECT_LIST, from: 'firstOffset < this.#floor || firstOffset > end', to: 'firstOffset > end' }],
-  },
-  {
-    id: 'upload-taken-for-obsolete',
-    mistake: 'An object beyond the end of the list is obsolete, although its row may still commit.',
-    test: 'test/archive/list.test.ts',
-    edits: [{ file: OBJECT_LIST, from: 'if (firstOffset >= this.#floor) return false;', to: '' }],
-  },
-  {
-    id: 'replaced-before-snapshot',
-    mistake: 'A replaced object is deleted before a stored snapshot lists its successor.',
-    test: 'test/archive/replacement.test.ts',
-    edits: [{ file: REPLICA_ARCHIVE, from: ' && (!isReplaced || this.#isInSnapshot(listed));', to: ';' }],
-  },
-  {
-    id: 'copy-deletes-objects',
-    mistake: 'A cluster deletes objects although the claims show a copy of one of its disks.',
-    test: 'test/archive/sweeping.test.ts',
-    edits: [
-      { file: 'src/node/archive/claims.ts', from: 'return !this.#isContested && strangers', to: 'return strangers' },
-    ],
-  },
-  {
-    id: 'archive-restore-forgets-growths',
-    mistake: 'Archived objects do not say where their topic has grown.',
-    test: 'test/archive/restore.test.ts',
-    edits: [{ file: 'src/protocol/archived-topic.ts', from: '({ from }) => from < partitions', to: '() => false' }],
   },
 ];

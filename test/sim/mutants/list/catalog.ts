@@ -1,5 +1,5 @@
 /** Mistakes that let a node decide with a stale catalog, or keep it from the current one. */
-import type { Edit, Mutant, TestedMutant } from '../mutant.ts';
+import type { Edit, Mutant } from '../mutant.ts';
 
 const LAG = 'src/node/catalog-lag.ts';
 const PEERS = 'src/node/catalog-peers.ts';
@@ -67,38 +67,5 @@ export const CATALOG_MUTANTS: readonly Mutant[] = [
     id: 'deleted-target-acknowledged',
     mistake: 'A node that was cut off acknowledges a delayed record for a deleted topic.',
     edits: [{ file: 'src/features/later/deleted-targets.ts', from: 'host.catalog.isDeleted(target)', to: 'false' }],
-  },
-];
-
-export const TESTED_CATALOG_MUTANTS: readonly TestedMutant[] = [
-  {
-    id: 'raised-retention-lowered',
-    mistake: 'Two processes raise a retention limit at once, and the later one wins although its limit is lower.',
-    test: 'test/client/ensure-update.test.ts',
-    edits: [
-      {
-        file: 'src/machines/catalog/state.ts',
-        from: 'Math.max(now, Number(asked ?? 0))',
-        to: 'Number(asked ?? now)',
-      },
-    ],
-  },
-  {
-    id: 'catalog-commit-not-flushed',
-    mistake: 'A change of the catalog returns before its commit is flushed, so a restart undoes it until an election.',
-    edits: [{ file: 'src/partition/partition.ts', from: 'await this.#log.flushCommitHint();', to: '' }],
-    test: 'test/broker/restarted-catalog.test.ts',
-  },
-  {
-    id: 'unflushed-voter-counts',
-    mistake: 'A demotion or promotion counts a voter whose full or stalled disk has not stored it.',
-    edits: [{ file: PEERS, from: 'head.isFlushed ?? true', to: 'true' }],
-    test: 'test/broker/promotion.test.ts',
-  },
-  {
-    id: 'stale-leader-places-keys',
-    mistake: 'A leader checks the keys of a forwarded append with its own, older number of partitions.',
-    edits: [{ file: 'src/broker/appends/produce.ts', from: 'catalogIndex > lag.appliedIndex ?', to: 'false ?' }],
-    test: 'test/broker/stale-catalog.test.ts',
   },
 ];

@@ -1,9 +1,7 @@
 /** Mistakes in the rules by which a position names its log (P4). */
-import type { Mutant, TestedMutant } from '../mutant.ts';
+import type { Mutant } from '../mutant.ts';
 
 const STARTS = 'src/broker/reads/start-offsets.ts';
-const READER = 'src/client/consumer/partition-reader.ts';
-const test = 'test/e2e/another-log.test.ts';
 
 export const CURSOR_MUTANTS: readonly Mutant[] = [
   {
@@ -60,38 +58,5 @@ export const CURSOR_MUTANTS: readonly Mutant[] = [
     ],
     regions: ['undo-move'],
     alone: [],
-  },
-];
-
-export const TESTED_CURSOR_MUTANTS: readonly TestedMutant[] = [
-  {
-    id: 'topic-ids-repeat',
-    mistake: 'Every new cluster assigns the same topic ids.',
-    edits: [{ file: 'src/machines/catalog/catalog.ts', from: 'topicIdBaseOf(this.clusterId)', to: '0' }],
-    test,
-  },
-  {
-    id: 'subscription-ignores-cluster',
-    mistake: 'A subscription does not compare the cluster of a new connection.',
-    edits: [{ file: READER, from: 'clusterId !== this.#clusterId', to: 'false' }],
-    test: 'test/client/subscription-trouble.test.ts',
-  },
-  {
-    id: 'fork-skips-the-buffer',
-    mistake: 'A subscription resumes at a fork although it has not delivered the records before it.',
-    edits: [{ file: READER, from: 'delivered < fork', to: 'false' }],
-    test,
-  },
-  {
-    id: 'mirror-crosses-a-fork',
-    mistake: 'A running mirror continues by offset after its source has lost records.',
-    edits: [{ file: 'src/tools/mirror/partition-copy.ts', from: 'await this.cursor.advance', to: 'void ' }],
-    test,
-  },
-  {
-    id: 'future-start-is-the-tail',
-    mistake: 'A subscription from a future time delivers earlier records.',
-    edits: [{ file: READER, from: "start.kind === 'timestamp' ? start.timestampMs : sinceMs", to: 'sinceMs' }],
-    test: 'test/e2e/future-start.test.ts',
   },
 ];

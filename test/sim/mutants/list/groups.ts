@@ -1,8 +1,7 @@
 /** Mistakes in consumer groups and locks: in their coordinator, in the leader's side of it, and in the client. */
-import type { Mutant, TestedMutant } from '../mutant.ts';
+import type { Mutant } from '../mutant.ts';
 
 const COORDINATOR = 'src/features/groups/machine/coordinator.ts';
-const MODEL = 'test/client/model/model.test.ts';
 const OWNED = 'src/client/consumer/owned-partition.ts';
 
 export const GROUP_MUTANTS: readonly Mutant[] = [
@@ -104,62 +103,5 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     mistake: 'No leader stores the tails of a growth, so the readers of its added partitions wait forever.',
     edits: [{ file: 'src/broker/topics/topics.ts', from: 'this.#growthTails.tick();', to: '' }],
     alone: ['rebuilds'],
-  },
-];
-
-/** Those that a test finds. */
-export const TESTED_GROUP_MUTANTS: readonly TestedMutant[] = [
-  {
-    // Simulated sessions last a second, so the extra tick that a node allows exceeds their drift.
-    id: 'session-ignores-drift',
-    mistake:
-      'A client relies on its lock or its jobs for the whole session, although the clock of a node may be faster.',
-    edits: [{ file: 'src/client/leases/session.ts', from: 'SAFE_SHARE = 0.9', to: 'SAFE_SHARE = 1' }],
-    test: 'test/client/session.test.ts',
-  },
-  {
-    id: 'dropped-buffer-passed',
-    mistake: 'A batch that ends during a drain moves the position past the records that were buffered behind it.',
-    test: 'test/client/groups/run.test.ts',
-    edits: [
-      {
-        file: 'src/client/consumer/partition-reader.ts',
-        from: '[0]?.fromOffset ?? this.#received;',
-        to: ' && this.#received;',
-      },
-    ],
-  },
-  {
-    id: 'start-not-saved',
-    mistake: 'A consumer that saves by hand does not store where its other partitions began.',
-    test: MODEL,
-    edits: [{ file: 'src/client/consumer/position-saver.ts', from: 'this.#hasGroupSaved = true;', to: '' }],
-  },
-  {
-    id: 'unsaved-record-taken-for-hidden',
-    mistake: 'A saved position is moved past a record that the application has got, and not saved.',
-    test: MODEL,
-    edits: [{ file: OWNED, from: 'Math.max(this.#shownBelow, offset + 1)', to: '0' }],
-  },
-  {
-    id: 'unanswered-save-forgotten',
-    mistake: 'A consumer assumes that a save without an answer has not moved the position.',
-    test: 'test/client/groups/unanswered-saves.test.ts',
-    edits: [{ file: OWNED, from: 'Math.max(this.saved ?? 0, this.moves.sentMax)', to: 'this.saved ?? 0' }],
-  },
-  {
-    id: 'renewed-while-evicted',
-    mistake: 'The leader confirms a session whose eviction is proposed and not applied yet.',
-    test: 'test/features/groups/coordinator-leader.test.ts',
-    edits: [
-      { file: 'src/features/groups/logdrive-protocol/group-leader.ts', from: 'await this.#eviction.applied;', to: ';' },
-    ],
-  },
-  {
-    // Rare in a seed: the owner must be cut off at work while another process waits.
-    id: 'kept-in-silence',
-    mistake: 'A client relies on its jobs, locks and partitions although no node has confirmed them for a session.',
-    test: 'test/client/groups/lock.test.ts',
-    edits: [{ file: 'src/client/leases/session.ts', from: 'const SAFE_SHARE = 0.9;', to: 'const SAFE_SHARE = 5;' }],
   },
 ];

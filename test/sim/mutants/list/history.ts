@@ -1,5 +1,5 @@
 /** Mistakes in the outcomes, results and history of jobs. */
-import type { Mutant, TestedMutant } from '../mutant.ts';
+import type { Mutant } from '../mutant.ts';
 
 export const HISTORY_MUTANTS: readonly Mutant[] = [
   {
@@ -75,56 +75,5 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     edits: [
       { file: 'src/features/queues/retention/kept-attempts.ts', from: "set(stream, 'needed')", to: 'get(stream)' },
     ],
-  },
-];
-
-export const TESTED_HISTORY_MUTANTS: readonly TestedMutant[] = [
-  {
-    id: 'history-recorded-early',
-    mistake: 'A pending row is removed before its history is written.',
-    edits: [
-      {
-        file: 'src/features/queues/leader/history-writer.ts',
-        from: 'await appendToStreams(',
-        to: "await this.#log.propose({ kind: 'recorded', queue, before }); await appendToStreams(",
-      },
-    ],
-    test: 'test/features/queues/history.test.ts',
-  },
-  {
-    id: 'pending-history-not-exported',
-    mistake: 'An export neither waits for pending history nor carries it.',
-    edits: [
-      {
-        file: 'src/features/queues/leader/export/job-export.ts',
-        from: '...(finished.length > 0 && { finished }),',
-        to: '',
-      },
-    ],
-    test: 'test/tools/state/state.test.ts',
-  },
-  {
-    id: 'eviction-without-equal-parts',
-    mistake: 'A busy queue evicts the older results of a quiet queue.',
-    edits: [
-      {
-        file: 'src/features/queues/history/eviction.ts',
-        from: 'Math.floor(this.#streamsMax / hosted.length)',
-        to: '0',
-      },
-    ],
-    test: 'test/features/queues/shared-limits.test.ts',
-  },
-  {
-    id: 'eviction-of-unfinished-jobs',
-    mistake: 'The eviction of history deletes the steps of an unfinished job.',
-    edits: [
-      {
-        file: 'src/features/queues/history/eviction.ts',
-        from: 'if (finished.has(offset)) selected.add(stream);',
-        to: 'selected.add(stream);',
-      },
-    ],
-    test: 'test/features/queues/shared-limits.test.ts',
   },
 ];

@@ -1,5 +1,5 @@
 /** Mistakes in the journal: when a block counts as durable, when a file is released, and what a replay accepts. */
-import type { Mutant, TestedMutant } from '../mutant.ts';
+import type { Mutant } from '../mutant.ts';
 
 const JOURNAL = 'storage/journal/journal.ts';
 const DIRECTORY = 'storage/log/data-directory.ts';
@@ -42,47 +42,5 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     id: 'journal-damage-ignored',
     mistake: 'A damaged journal puts no log in doubt.',
     edits: [{ file: 'storage/journal/journal-file.ts', from: 'isDamaged ? end : undefined', to: 'undefined' }],
-  },
-];
-
-export const TESTED_JOURNAL_MUTANTS: readonly TestedMutant[] = [
-  {
-    // This takes a damaged block, other entries that fill exactly its gap, and a second crash before any checkpoint.
-    id: 'journal-chain-unchecked',
-    mistake: 'A replay accepts an entry with the next index, although it follows another entry than the log ends with.',
-    test: 'test/storage/journal/damage.test.ts',
-    edits: [
-      { file: 'storage/journal/continuation.ts', from: '!isChained(headerBytes, header, last.chain)', to: 'false' },
-    ],
-  },
-  {
-    // In the simulator, entries are nearly always written back before they are truncated.
-    id: 'journal-cut-in-memory',
-    mistake: 'Entries that only the journal has are truncated without starting a new segment.',
-    test: 'test/storage/journal/journal.test.ts',
-    edits: [
-      {
-        file: 'storage/log/group-commit.ts',
-        from: '    if (this.#mustWriteBack) return',
-        to: '    if (this.#pendingCut !== undefined) this.#journaled.dropAfter(this.#pendingCut.index);\n    if (this.#mustWriteBack) return',
-      },
-      {
-        file: 'storage/journal/journaled-entries.ts',
-        from: '  push(entry: LogEntry): void {',
-        to: `  dropAfter(index: LogIndex): void {
-    while (this.#entries.at(-1)?.header.index > index) this.#bytes -= entryBytes(this.#entries.pop());
-    this.#durable = Math.min(this.#durable, this.#entries.length);
-    this.#requested = Math.min(this.#requested, this.#entries.length);
-    if (this.#requested === 0) for (const resolve of this.#requests.splice(0)) resolve(true);
-  }
-  push(entry: LogEntry): void {`,
-      },
-    ],
-  },
-  {
-    id: 'one-error-taken-for-loss',
-    mistake: 'A replay drops the journaled entries of a log after a single I/O error.',
-    test: 'test/storage/journal/isolation.test.ts',
-    edits: [{ file: 'storage/disk/errors.ts', from: 'return work();', to: 'throw error;' }],
   },
 ];

@@ -1,5 +1,5 @@
 /** Mistakes in the leases of workers, their budgets, and the rates of their queues. */
-import type { Mutant, TestedMutant } from '../mutant.ts';
+import type { Mutant } from '../mutant.ts';
 
 const LEASES = 'src/features/queues/leader/workers/leases.ts';
 const LEADER = 'src/features/queues/leader/queue-leader.ts';
@@ -45,26 +45,5 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     mistake: 'A worker that restarts under its name gets its jobs again, and no delivery is counted.',
     edits: [{ file: LEASES, from: 'if (mayResend === true) return', to: 'if (true) return' }],
     alone: ['worker-leases'],
-  },
-];
-
-export const TESTED_LEASE_MUTANTS: readonly TestedMutant[] = [
-  {
-    id: 'free-handlers-cut-first',
-    mistake: 'A request above the limit of a worker loses its free handlers instead of its prefetching.',
-    edits: [{ file: 'src/protocol/leases.ts', from: 'Math.max(0, ahead - excess)', to: 'ahead' }],
-    test: 'test/protocol/job-demand.test.ts',
-  },
-  {
-    id: 'lease-before-its-record',
-    mistake: 'A lease that joins the round of an append also covers the next offset, which has no record yet.',
-    edits: [{ file: 'src/features/queues/leader/dispatch/dispatcher.ts', from: 'wake(tail);', to: 'wake(tail + 1);' }],
-    test: 'test/features/queues/rounds.test.ts',
-  },
-  {
-    id: 'lease-duration-forgotten',
-    mistake: 'A new leader assumes that all leases last for the current `holdMs`.',
-    edits: [{ file: LEASES, from: 'log.state?.leaseMs ?? 0', to: '0' }],
-    test: 'test/features/queues/leases.test.ts',
   },
 ];

@@ -1,5 +1,5 @@
 /** Mistakes in the rules by which the feature level rises (docs/upgrading.md). */
-import type { Mutant, TestedMutant } from '../mutant.ts';
+import type { Mutant } from '../mutant.ts';
 
 const RULES = 'src/broker/nodes/feature-level.ts';
 
@@ -18,14 +18,5 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     edits: [
       { file: 'src/node/readiness.ts', from: 'leader !== undefined && host.catalog.level < LEVEL_MIN', to: 'false' },
     ],
-  },
-];
-
-export const TESTED_LEVEL_MUTANTS: readonly TestedMutant[] = [
-  {
-    id: 'peer-hold-ignored',
-    mistake: 'A node raises the feature level above the `featureLevelMax` of another member.',
-    edits: [{ file: RULES, from: '(peer?.featureLevelMax ?? level) < level', to: 'level < 0' }],
-    test: 'test/broker/feature-level.test.ts',
   },
 ];

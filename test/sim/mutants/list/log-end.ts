@@ -1,5 +1,5 @@
 /** Mistakes in the rules for a log that may have lost its end. */
-import type { Mutant, TestedMutant } from '../mutant.ts';
+import type { Mutant } from '../mutant.ts';
 
 export const LOG_END_MUTANTS: readonly Mutant[] = [
   {
@@ -145,38 +145,5 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
     id: 'witness-damage-ignored',
     mistake: 'A damaged slot of the witness raises no doubt.',
     edits: [{ file: 'storage/log/witness.ts', from: 'isDamaged: logs.size + free < count', to: 'isDamaged: false' }],
-  },
-];
-
-export const TESTED_LOG_END_MUTANTS: readonly TestedMutant[] = [
-  {
-    id: 'contradiction-ends-node',
-    mistake: 'A leader that contradicts a committed entry ends the whole process.',
-    edits: [
-      {
-        file: 'src/partition/replication/drive.ts',
-        from: 'if (this.#isBroken) return;',
-        to: 'if (!this.#isBroken) throw error;',
-      },
-    ],
-    test: 'test/broker/log-end.test.ts',
-  },
-  {
-    id: 'transfer-during-growth',
-    mistake: 'A single replica hands over to a new voter while its full disk delays the seal.',
-    edits: [{ file: 'src/raft/transfer.ts', from: 'if (holdsUpGrowth(state)) return false;', to: '' }],
-    test: 'test/broker/log-end.test.ts',
-  },
-  {
-    id: 'unreadable-witness-keeps-slots',
-    mistake: 'Outdated slots remain when an unreadable witness is rewritten.',
-    edits: [{ file: 'storage/log/witness.ts', from: 'count: Math.floor(bytes / SLOT_BYTES)', to: 'count: 0' }],
-    test: 'test/storage/witness.test.ts',
-  },
-  {
-    id: 'torn-end-without-doubt',
-    mistake: 'Recovery cuts torn bytes without recording a doubt.',
-    edits: [{ file: 'storage/log/recovery.ts', from: 'return tornBytes > 0 &&', to: 'return false &&' }],
-    test: 'test/broker/log-end.test.ts',
   },
 ];

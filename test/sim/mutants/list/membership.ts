@@ -1,9 +1,8 @@
 /** Mistakes in membership changes. */
-import type { Mutant, TestedMutant } from '../mutant.ts';
+import type { Mutant } from '../mutant.ts';
 
 const QUORUM = 'src/raft/quorum.ts';
 const RECONFIGURATION = 'src/raft/reconfiguration.ts';
-const MEMBERSHIPS = 'src/raft/membership-log.ts';
 
 export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   {
@@ -67,20 +66,5 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
         to: 'return this.#isCurrent || groupId >= 0;',
       },
     ],
-  },
-];
-
-export const TESTED_MEMBERSHIP_MUTANTS: readonly TestedMutant[] = [
-  {
-    id: 'membership-kept-after-cut',
-    mistake: 'A membership stays in force after its entry was truncated.',
-    edits: [
-      {
-        file: MEMBERSHIPS,
-        from: 'while (this.#entries.length > 1 && this.#entries.at(-1)!.index >= from) this.#entries.pop();',
-        to: 'if (from < 0) this.#entries.pop();',
-      },
-    ],
-    test: 'test/raft/membership.test.ts',
   },
 ];

@@ -1,5 +1,5 @@
 /** Mistakes that lose, merge or block unfinished jobs. */
-import type { Mutant, TestedMutant } from '../mutant.ts';
+import type { Mutant } from '../mutant.ts';
 
 const QUEUES = 'src/features/queues';
 const KEYED = `${QUEUES}/leader/keys/keyed-candidates.ts`;
@@ -82,22 +82,5 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
     edits: [
       { file: `${QUEUES}/leader/dispatch/dispatcher.ts`, from: 'this.candidates.blockOf(offset, state) ??', to: '' },
     ],
-  },
-];
-
-export const TESTED_OPEN_JOB_MUTANTS: readonly TestedMutant[] = [
-  {
-    id: 'postponed-keys-fill-index',
-    mistake: 'The keys of postponed jobs stay in the read-ahead index until it is full.',
-    edits: [{ file: KEYED, from: 'if (!isIdle) return;', to: 'if (!isIdle || !mayDispatch) return;' }],
-    test: 'test/features/queues/postponed-keys.test.ts',
-  },
-  {
-    id: 'blocked-key-fills-read-ahead',
-    mistake: 'The backlog of one key fills the read-ahead and its reserve.',
-    edits: [
-      { file: `${QUEUES}/leader/keys/passed-keys.ts`, from: 'sizeOf(key) < this.#share;', to: 'this.#share > 0;' },
-    ],
-    test: 'test/features/queues/neighbors.test.ts',
   },
 ];

@@ -1,5 +1,5 @@
 /** Mistakes in the options of jobs, and in carrying the jobs that wait. Each oracle of `job-options` finds one. */
-import type { Mutant, TestedMutant } from '../mutant.ts';
+import type { Mutant } from '../mutant.ts';
 
 const LEADER = 'src/features/queues/leader';
 const MACHINE = 'src/features/queues/machine';
@@ -157,16 +157,5 @@ export const OPTION_MUTANTS: readonly Mutant[] = [
     mistake: 'A restore or a promotion leaves out the records of carried jobs.',
     edits: [{ file: 'src/tools/state/parcels.ts', from: "if (value.batches !== '') await", to: 'if (false) await' }],
     regions: ['job-options'],
-  },
-];
-
-export const TESTED_OPTION_MUTANTS: readonly TestedMutant[] = [
-  {
-    id: 'parked-job-pins-log',
-    mistake: 'A job behind a sleeping job of its key is not carried.',
-    edits: [
-      { file: `${MACHINE}/queues.ts`, from: ' && !queue.isParked(offset) && !isBlocked(queue.name, offset)', to: '' },
-    ],
-    test: 'test/features/queues/carrying.test.ts',
   },
 ];

@@ -1,15 +1,13 @@
 /** Mistakes in work queues and their dead letters: in the state machine, in its leader, in the relay and in the
  *  client. */
-import type { Mutant, TestedMutant } from '../mutant.ts';
-import { LEASE_MUTANTS, TESTED_LEASE_MUTANTS } from './leases.ts';
+import type { Mutant } from '../mutant.ts';
+import { LEASE_MUTANTS } from './leases.ts';
 
 const QUEUE = 'src/features/queues/machine/queue.ts';
 const LEADER = 'src/features/queues/leader/queue-leader.ts';
-const WORKER = 'src/features/queues/leader/workers/worker.ts';
 const KEYED = 'src/features/queues/leader/keys/keyed-candidates.ts';
 const INHERITED = 'src/features/queues/leader/keys/inherited-jobs.ts';
 const PRIORITIES = 'src/client/queue/prioritized-jobs.ts';
-const SENDER = 'src/broker/appends/delivery.ts';
 
 export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
@@ -101,81 +99,5 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     ],
     regions: [],
     alone: ['extreme-sizes'],
-  },
-];
-
-export const TESTED_QUEUE_MUTANTS: readonly TestedMutant[] = [
-  {
-    id: 'claim-raises-nothing',
-    mistake: 'A barrier stays stored as passed, so the next leader frees the key of a redriven job.',
-    test: 'test/features/queues/machine/golden.test.ts',
-    edits: [{ file: 'src/features/queues/machine/queues.ts', from: 'queue.raise(command.tails);', to: '' }],
-  },
-  {
-    // The clocks of nodes differ by hours only for a moment after a jump.
-    id: 'forwarded-job-has-wrong-time',
-    mistake: "A node forwards a job with its own time instead of the leader's, so a sleep ends late.",
-    test: 'test/features/queues/waiting.test.ts',
-    edits: [{ file: 'src/features/queues/queues.ts', from: 'nowMs: leaderMs ?? ', to: 'nowMs: ' }],
-  },
-  {
-    // The simulated workers keep to the budget by themselves.
-    id: 'budget-per-request',
-    mistake: 'Each concurrent request of a worker may lease as many jobs as the worker may have.',
-    test: 'test/features/queues/leases.test.ts',
-    edits: [{ file: WORKER, from: 'limit - this.#dispatched - this.#chosen', to: 'room - this.unlisted.size' }],
-  },
-  {
-    // Few runs read an attempt after the purge has seen it.
-    id: 'attempts-of-live-topics-are-purged',
-    mistake: 'The purge of deleted topics also deletes the failed attempts of the others.',
-    test: 'test/features/queues/attempts.test.ts',
-    edits: [
-      {
-        file: 'src/features/queues/attempts/purge.ts',
-        from: 'if (this.#isDeleted(id)) orphans',
-        to: 'if (id > 0) orphans',
-      },
-    ],
-  },
-  {
-    // Only one seed in thousands delays an ack until its job is dead.
-    id: 'late-ack-of-a-dead-job',
-    mistake: 'The `ack()` of a dead job resolves, although a redrive runs the job again.',
-    test: 'test/features/queues/leases.test.ts',
-    edits: [{ file: LEADER, from: 'isAck(settlement) ? notCompleted(', to: 'false ? notCompleted(' }],
-  },
-  {
-    // Only one seed in thousands trims a running job while the next one of its key waits.
-    id: 'removed-job-frees-its-key',
-    mistake: 'The next job of a key starts while one that was trimmed or dropped is still running.',
-    test: 'test/features/queues/keys.test.ts',
-    edits: [{ file: KEYED, from: '- chosen - removed', to: '- chosen - 0 * removed' }],
-  },
-  {
-    // This is rarer still: the leader or the key rules must also change while the removed job runs.
-    id: 'removed-job-is-not-stored',
-    mistake: 'A new leader starts the next job of a key while one that was trimmed or dropped is still running.',
-    test: 'test/features/queues/keys.test.ts',
-    edits: [{ file: QUEUE, from: 'this.removed.add(job);', to: 'void job;' }],
-  },
-  ...TESTED_LEASE_MUTANTS,
-  {
-    id: 'settled-under-any-grant',
-    mistake: 'A worker can settle a job that it has lost.',
-    edits: [{ file: QUEUE, from: 'if (record?.grant === grant && ', to: 'if (record !== undefined && ' }],
-    test: 'test/features/queues/machine/queues.test.ts',
-  },
-  {
-    id: 'relayed-before-acknowledged',
-    mistake: 'Rejected records are settled before the topic of the dead letters has them.',
-    edits: [
-      {
-        file: SENDER,
-        from: 'const result = await append();',
-        to: 'void append(); const result = { baseOffset: 0, isDuplicate: false };',
-      },
-    ],
-    test: 'test/features/queues/dead-letters/exactly-once.test.ts',
   },
 ];

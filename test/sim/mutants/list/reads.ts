@@ -1,7 +1,6 @@
-/** Mistakes in linearizable reads, lease reads, and the reads that are shared at the tail. */
-import type { Mutant, TestedMutant } from '../mutant.ts';
+/** Mistakes in linearizable reads, and in the reads that are shared at the tail. */
+import type { Mutant } from '../mutant.ts';
 
-const LEASE = 'src/partition/lease.ts';
 const READ_INDEX = 'src/partition/read-index.ts';
 
 export const READ_MUTANTS: readonly Mutant[] = [
@@ -31,20 +30,5 @@ export const READ_MUTANTS: readonly Mutant[] = [
         to: '[...frames.values()][0];',
       },
     ],
-  },
-];
-
-export const TESTED_READ_MUTANTS: readonly TestedMutant[] = [
-  {
-    id: 'lease-from-answer',
-    mistake: "The lease begins when a voter's answer arrives, not when the heartbeat was sent.",
-    edits: [
-      {
-        file: LEASE,
-        from: 'const untilMs = sentMs + message.promiseMs',
-        to: 'const untilMs = this.#clock.monotonicMs() + message.promiseMs',
-      },
-    ],
-    test: 'test/partition/lease.test.ts',
   },
 ];

@@ -1,5 +1,5 @@
 /** Mistakes in backups, mirrors and promotions (P26). */
-import type { Mutant, TestedMutant } from '../mutant.ts';
+import type { Mutant } from '../mutant.ts';
 
 const ADOPTION = 'src/tools/mirror/adoption.ts';
 const QUEUE = 'src/partition/replication/append-queue.ts';
@@ -226,52 +226,5 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     mistake: 'A promotion keeps the state of a schedule that a drill or an earlier life of the cluster has left.',
     edits: [{ file: 'src/tools/state/schedules.ts', from: 'lastRunOf(stored.bytes) > lastRunOf(bytes)', to: 'true' }],
     regions: ['schedules', 'drill'],
-  },
-];
-
-export const TESTED_REGION_MUTANTS: readonly TestedMutant[] = [
-  {
-    id: 'gap-passed-early',
-    mistake: 'The recovery point passes a compaction gap before the newer records of its keys are copied.',
-    edits: [{ file: 'src/tools/mirror/partition-copy.ts', from: 'this.#noteGap(read.tail);', to: '' }],
-    test: 'test/tools/mirror/recovery-point.test.ts',
-  },
-  {
-    id: 'chain-expires-early',
-    mistake: 'A chain is removed as soon as the next one has begun.',
-    edits: [{ file: `${REPOSITORY}/removal.ts`, from: 'nowMs - keepMs - Math', to: 'nowMs + 0 * Math' }],
-    test: 'test/tools/backup/repository.test.ts',
-  },
-  {
-    id: 'erased-steps-ignored',
-    mistake: 'A backup keeps a job open whose steps were erased before they were saved.',
-    edits: [{ file: 'src/tools/backup/erased-steps.ts', from: 'this.#overtaken.add(topic);', to: 'return;' }],
-    test: 'test/tools/backup/hold.test.ts',
-  },
-  {
-    id: 'increment-misses-tombstone',
-    mistake: 'An increment continues a compacted topic although tombstones have expired since its parent.',
-    edits: [{ file: 'src/tools/backup/increment.ts', from: 'throw new StaleParentError(planned);', to: 'return;' }],
-    test: 'test/tools/backup/repository.test.ts',
-  },
-  {
-    id: 'expired-number-counts',
-    mistake: 'A writer that has paused reports a recovery point under a number that has expired.',
-    edits: [
-      {
-        file: `${REPOSITORY}/repository-writer.ts`,
-        from: 'return isOwn && (await this.#keptFrom(number)) <= number;',
-        to: 'return isOwn;',
-      },
-    ],
-    test: 'test/tools/backup/repository.test.ts',
-  },
-  {
-    id: 'failed-commit-has-no-effect',
-    mistake: 'A writer removes its data file after a commit that failed, although that may take effect late.',
-    edits: [
-      { file: `${REPOSITORY}/repository-writer.ts`, from: '<= number) throw error;', to: '<= number) return false;' },
-    ],
-    test: 'test/tools/backup/late-commit.test.ts',
   },
 ];

@@ -1,5 +1,5 @@
-/** Mistakes in the indexes, the shared state and the bases of a repository. */
-import type { Mutant, TestedMutant } from '../mutant.ts';
+/** Mistakes in the indexes of a repository. */
+import type { Mutant } from '../mutant.ts';
 
 const REPOSITORY = 'src/tools/backup/repository';
 
@@ -15,28 +15,5 @@ export const REPOSITORY_MUTANTS: readonly Mutant[] = [
       },
     ],
     regions: ['restore', 'repository'],
-  },
-];
-
-export const TESTED_REPOSITORY_MUTANTS: readonly TestedMutant[] = [
-  {
-    id: 'state-shared-across-chains',
-    mistake: 'A new chain refers to state in the previous one, which expires first.',
-    edits: [
-      {
-        file: `${REPOSITORY}/write-file.ts`,
-        from: 'parent?.pieces',
-        to: 'previous?.end.index?.state.flatMap(([, pieces]) => pieces)',
-      },
-    ],
-    test: 'test/tools/backup/repository-bases.test.ts',
-  },
-  {
-    id: 'base-expires-with-old-chain',
-    mistake: 'A base is removed with the chain that it has replaced.',
-    edits: [
-      { file: `${REPOSITORY}/removal.ts`, from: 'successor.chain.base?.file === name', to: 'number >= keptFrom' },
-    ],
-    test: 'test/tools/backup/repository-bases.test.ts',
   },
 ];

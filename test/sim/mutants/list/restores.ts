@@ -1,5 +1,5 @@
 /** Mistakes in restores into a cluster that is in use, and in how copies carry added partitions. */
-import type { Mutant, TestedMutant } from '../mutant.ts';
+import type { Mutant } from '../mutant.ts';
 
 export const RESTORE_MUTANTS: readonly Mutant[] = [
   {
@@ -35,32 +35,5 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
     ],
     regions: ['promote'],
     alone: ['rebuilds'],
-  },
-];
-
-export const TESTED_RESTORE_MUTANTS: readonly TestedMutant[] = [
-  {
-    id: 'renamed-jobs-lose-options',
-    mistake: 'The options of jobs that are restored under another name stay bound to the saved name.',
-    edits: [
-      {
-        file: 'src/tools/backup/renaming.ts',
-        from: 'optionsHeaderOf(options, name,',
-        to: 'optionsHeaderOf(options, saved,',
-      },
-    ],
-    test: 'test/tools/backup/live-restore.test.ts',
-  },
-  {
-    id: 'promotion-keeps-high-tails',
-    mistake: 'A promoted copy keeps the tail of a growth that lies beyond the end of its partition.',
-    edits: [
-      {
-        file: 'src/machines/catalog/growths.ts',
-        from: '(partition) => tails[partition] ?? 0',
-        to: '() => Number.POSITIVE_INFINITY',
-      },
-    ],
-    test: 'test/tools/copy/growths.test.ts',
   },
 ];

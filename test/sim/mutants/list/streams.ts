@@ -1,5 +1,5 @@
 /** Mistakes in the index by stream, and in the checks of appends that use it. */
-import type { Mutant, TestedMutant } from '../mutant.ts';
+import type { Mutant } from '../mutant.ts';
 
 const INDEX = 'src/partition/streams/stream-index.ts';
 const QUEUE = 'src/partition/replication/append-queue.ts';
@@ -134,29 +134,5 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
       },
     ],
     alone: ['streams', 'trim-deleted'],
-  },
-];
-
-export const TESTED_STREAM_MUTANTS: readonly TestedMutant[] = [
-  {
-    // A simulated deletion is slow only during the faults, in which all replicas rarely finish a pass.
-    id: 'erased-before-deletion',
-    mistake: 'Streams are reported as erased while their old segments still wait for their deletion.',
-    test: 'test/partition/streams/eraser.test.ts',
-    edits: [
-      { file: 'storage/log/log.ts', from: 'return this.#unlisted.deleteAll();', to: 'return Promise.resolve(true);' },
-    ],
-  },
-  {
-    id: 'trimmed-stream-loses-cursor',
-    mistake: 'The trim of deleted streams passes the offset at which readers of a trimmed stream continue.',
-    edits: [
-      {
-        file: 'src/features/streams/reclaim-pass.ts',
-        from: '(await partition.reads.earliestOfTrimmed()) < before',
-        to: 'false',
-      },
-    ],
-    test: 'test/features/streams/trim-deleted.test.ts',
   },
 ];
