@@ -54,38 +54,13 @@ test('a consumer that ignores fillers waits at the tail, and misses no record wh
   expect(Math.floor((Date.now() - startMs) / 1_000)).toBe(6);
 });
 
-test('the node warns of a consumer that reads beyond the tail of a restored topic', async () => {
-  const { client, connect, log } = await startNode();
+test('a fetch beyond the tail of a restored topic is out of range', async () => {
+  const { client, connect } = await startNode();
   const wire = await connect();
   await produce(wire, 'orders', batchOf([{ value: 'kept' }]));
   await restoreInPlace(client, 'orders');
-  for (const from of [-1, 0, 1]) await fetchFrom(wire, 'orders', from);
-  expect(log()).not.toContain('has lost');
-  for (const from of [2, 3])
-    expect(await fetchFrom(wire, 'orders', from)).toMatchObject({ errorCode: CODES.OFFSET_OUT_OF_RANGE });
-  expect(log().match(/reads topic \W*orders.*has lost/g)).toHaveLength(1);
-});
-
-test('the node warns of a consumer that resumes below a removed tombstone, but not of a first read', async () => {
-  const { client, connect, log } = await startNode({ compaction: { lagMsMax: 1_000 } });
-  const [first, resumed] = [await connect(), await connect()];
-  await client.admin.createTopic({ name: 'table', compaction: { tombstoneRetentionMs: 1_000 } });
-  const rows = [
-    ['a', '1'],
-    ['b', '1'],
-    ['gone', '1'],
-    ['gone', null],
-    ['c', '1'],
-  ] as const;
-  for (const [key, value] of rows) await produce(first, 'table', batchOf([{ key, value }]));
-  const isCompacted = async () => (await fetchFrom(first, 'table')).offsets.length === 3;
-  await eventually(isCompacted, { what: 'compaction', timeoutMs: 60_000 });
-  await sleep(1_000);
-  for (const offset of [0, 1, 2, 4]) await fetchFrom(first, 'table', offset, { maxBytes: 1 });
-  await fetchFrom(resumed, 'table', 4);
-  expect(log()).not.toContain('missed deletions');
-  for (const offset of [1, 2]) await fetchFrom(resumed, 'table', offset);
-  expect(log().match(/reads topic table.*missed deletions/g)).toHaveLength(1);
+  expect(await fetchFrom(wire, 'orders', 1)).toMatchObject({ errorCode: 0 });
+  expect(await fetchFrom(wire, 'orders', 2)).toMatchObject({ errorCode: CODES.OFFSET_OUT_OF_RANGE });
 });
 
 test('a search by time uses the timestamps of the records, also if a restore has not kept their append times', async () => {

@@ -3,7 +3,6 @@ import type { BrokerApi } from '../../../src/api/index.ts';
 import type { KafkaContext, KafkaOptions } from '../../../src/server/kafka/call.ts';
 import type { KafkaPort } from '../../../src/server/kafka/ports.ts';
 import { AppendWindow } from '../../../src/server/kafka/records/append-window.ts';
-import { ExpandedBatches } from '../../../src/server/kafka/records/expanded-batches.ts';
 import { FetchSessionLimit } from '../../../src/server/kafka/records/fetch-session.ts';
 import { KafkaSession } from '../../../src/server/kafka/session.ts';
 import { Warnings } from '../../../src/server/kafka/warnings.ts';
@@ -35,7 +34,6 @@ export function serveKafka(
   const close = (): void => (isClosed ? undefined : socket.close(1000, ''));
   const shared = {
     warnings: new Warnings(env),
-    expanded: new ExpandedBatches(env.logger),
     window: new AppendWindow(WINDOW_BYTES),
     fetchLimit: new FetchSessionLimit(metrics),
     budget: new RequestBudget(env.timers),

@@ -22,7 +22,6 @@ import {
   type KafkaGroupRequest,
   type RequestOf,
 } from '../kafka-requests.ts';
-import type { KafkaGroupWarnings } from '../kafka-warnings.ts';
 import type { KnownTopics } from '../known-topics.ts';
 import {
   type Coordinator,
@@ -69,7 +68,6 @@ export interface ClassicGroupsParts {
   readonly metrics: Metrics;
   readonly machine: Coordinator;
   readonly topics: KnownTopics;
-  readonly warnings: KafkaGroupWarnings;
   nowMs(): number;
   /** The expiry of a group that a Kafka client creates. 0: none. */
   classicExpiryMs(): number;
@@ -208,7 +206,6 @@ export class ClassicGroups {
       ({ topics, topicIds }) => topics === undefined || deletedIds.some((id) => topicIds.has(id)),
     );
     if (readers.length === 0) return;
-    this.#parts.warnings.onDismissal(name, readers.length);
     group.remove(readers, 'a topic was deleted');
   }
 
@@ -319,7 +316,6 @@ export class ClassicGroups {
     expectToActAs(member, caller);
     group.expectCommitter(request);
     const saves = this.#admit(request, member).map((row) => ({ ...row, term: 0, grant: 0, ifWas: undefined }));
-    this.#parts.warnings.onCommit(this.#stored(name), saves);
     if (saves.length > 0) await this.withExpiry(name, this.#parts.save(name, saves));
   }
 

@@ -24,7 +24,6 @@ import {
   type MemberClaim,
   type RequestOf,
 } from '../kafka-requests.ts';
-import type { KafkaGroupWarnings } from '../kafka-warnings.ts';
 import { CHANGE_FAILED, type GroupLeader } from '../logdrive-protocol/group-leader.ts';
 import {
   type Coordinator,
@@ -62,7 +61,6 @@ type GroupClaim = MemberClaim & { readonly group: string };
 export interface AssignedMembersParts extends PatternParts {
   readonly env: Env;
   readonly machine: Coordinator;
-  readonly warnings: KafkaGroupWarnings;
   appliedIndex(): number;
   /** The result is valid only until the next await. @throws LogError if the group has other consumers. */
   leaderOf(group: string): GroupLeader;
@@ -188,7 +186,6 @@ export class AssignedMembers {
       (key) => subscribed.has(key.topicId) && grantOf(known, id, report.owned.index, key) === undefined,
     );
     const isConfused = mayConfuse(report, without(topicIds, stored.topics), topics);
-    if (isConfused) this.#parts.warnings.onDismissal(group, 1);
     if (hasLost || isConfused) {
       await leaderOf(group).remove([id]);
       throw new KafkaGroupRefusal('fenced');
@@ -275,7 +272,6 @@ export class AssignedMembers {
     const lost = request.rows.flatMap(({ topicId, partition }) =>
       claim.grantOf({ topicId, partition }) === undefined ? [{ topicId, partition }] : [],
     );
-    this.#parts.warnings.onCommit(group, saves);
     if (saves.length > 0) await this.#parts.save(group.name, id, saves);
     return { refused: lost.filter((key) => !isSkipped(key)), skipped: lost.filter(isSkipped) };
   }

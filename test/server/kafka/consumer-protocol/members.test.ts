@@ -7,7 +7,7 @@ import { CODES } from '../../../../src/server/kafka/wire/errors.ts';
 import { stallCommits } from '../../../features/transactions/support/stalls.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { SharedCluster, sleep } from '../shared-port/cluster.ts';
-import { coordinates } from '../support/connect.ts';
+import { coordinates, joinAlone } from '../support/connect.ts';
 import { firstHeartbeat, Member } from '../support/member.ts';
 import { batchOf, commit, committed, produce } from '../support/requests.ts';
 import type { Message } from '../support/wire.ts';
@@ -373,14 +373,21 @@ test('the successor of a static member gets no topic to which it has not subscri
   expect((await successor.settle()).partitions).toEqual([0]);
 });
 
+test.for(['classic', 'consumer'])('a member of the %s protocol can move its offset back', async (protocol) => {
+  const { wire, member } = await begin();
+  const claim =
+    protocol === 'classic' ? await joinAlone(wire, 'billing', 'orders') : (await member('a').settle()).claim;
+  for (const offset of [9, 7]) expect(await commit(wire, claim, 'orders', offset)).toBe(0);
+  expect(await committed(wire, 'billing', 'orders')).toMatchObject({ committedOffset: 7 });
+});
+
 test('a member that would take a recreated topic for the deleted one has to join again', async () => {
-  const { member, admin, log } = await begin();
+  const { member, admin } = await begin();
   const first = await member('a').settle();
   await admin.deleteTopic('orders');
   await admin.createTopic({ name: 'orders' });
   expect([await first.commit(0, 9), await first.beat()]).toEqual([STALE_MEMBER_EPOCH, FENCED_MEMBER_EPOCH]);
   expect((await member('a').settle()).partitions).toEqual([0]);
-  expect(log().match(/billing.*removed because a topic was deleted/g)).toHaveLength(1);
 });
 
 test('a successor gets a partition only after the stalled commit of a logdrive consumer', async () => {
