@@ -18,7 +18,6 @@ function writerWith(append: () => Promise<void>) {
     onDropped: (records) => {
       counts.dropped += records;
     },
-    onOverdue: () => undefined,
   });
   const write = (count = 1, bytes = 10): void => {
     const records = new Array<NewRecord>(count).fill({ value: new Uint8Array(bytes) });

@@ -17,7 +17,6 @@ const JOBS_AT_ONCE = 32;
 /** Time limit of all reads for one export. Clients wait ten seconds, and must get the jobs by then. */
 const READS_MS_MAX = 4_000;
 const WORKER_CHARS_MAX = 100;
-const OMITTED = 'a backup or mirror gets only some failed attempts of a queue: redrive or drop its failed jobs';
 
 /**
  * Adds their attempts to the first jobs that have any. Attempts that cannot be read in time are left out.
@@ -29,9 +28,7 @@ export async function withAttempts(
   jobs: readonly ExportedJob[],
   isFirstPage: boolean,
 ): Promise<readonly ExportedJob[]> {
-  const candidates = jobs.filter(mayHaveFailed);
-  const failed = candidates.slice(0, isFirstPage ? JOBS_MAX : 0);
-  let isCut = candidates.slice(failed.length).some(hasFailed);
+  const failed = jobs.filter(mayHaveFailed).slice(0, isFirstPage ? JOBS_MAX : 0);
   const found = new Map<number, readonly FailedAttempt[]>();
   const deadlineMs = env.clock.monotonicMs() + READS_MS_MAX;
   try {
@@ -40,9 +37,8 @@ export async function withAttempts(
       const reading = store.readMany(topic, queue, positions, ATTEMPTS_PER_JOB);
       const leftMs = Math.max(1, deadlineMs - env.clock.monotonicMs());
       const results = await withDeadline(env.timers, leftMs, reading, () => new LogError('TIMEOUT'));
-      for (const [index, { attempts, hasEarlierAttempts }] of results.entries()) {
+      for (const [index, { attempts }] of results.entries()) {
         bytes += Buffer.byteLength(JSON.stringify(attempts));
-        isCut ||= hasEarlierAttempts === true || bytes > BYTES_MAX;
         if (attempts.length > 0 && bytes <= BYTES_MAX) found.set(positions[index]!.offset, attempts);
       }
     }
@@ -50,7 +46,6 @@ export async function withAttempts(
     if (!LogError.is(error)) throw error;
     env.logger.warn({ topic: topic.name, queue, err: error }, 'jobs are exported without their failed attempts');
   }
-  if (isCut) store.warnings.warn({ topic: topic.name, queue }, OMITTED);
   return jobs.map((job) => (found.has(job.offset) ? { ...job, attempts: found.get(job.offset) } : job));
 }
 
@@ -72,11 +67,6 @@ export function checkedAttempts(value: unknown, name: string): readonly FailedAt
       error: captureError(error),
     };
   });
-}
-
-/** Unlike mayHaveFailed(), this is false for a job that is in its first attempt, or only waits in a step. */
-function hasFailed({ error, losses, letter }: ExportedJob): boolean {
-  return Boolean(error) || losses > 0 || letter !== undefined;
 }
 
 /** A redriven job has no deliveries, but still has its dead letter. */

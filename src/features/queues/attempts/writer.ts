@@ -14,8 +14,6 @@ export interface WriterParts {
   append(records: readonly NewRecord[]): Promise<void>;
   /** Reports attempts that will never be stored. */
   onDropped(attempts: number, error: LogError | undefined): void;
-  /** Reports, at each tick, the oldest record that exists only in memory long after its job was settled. */
-  onOverdue(record: NewRecord, error: LogError | undefined): void;
 }
 
 interface Pending {
@@ -29,8 +27,6 @@ const BATCH_BYTES = 256 * 1024;
 const PENDING_BYTES_MAX = 32 * 1024 * 1024;
 /** How long a write is retried. */
 const PENDING_MS_MAX = 60_000;
-/** An election, or the creation of the topic, takes less time than this. */
-const OVERDUE_MS = 5_000;
 
 export class AttemptWriter {
   readonly #parts: WriterParts;
@@ -73,11 +69,6 @@ export class AttemptWriter {
 
   /** Starts the next write, or repeats one that has failed. */
   tick(): void {
-    const { env, onOverdue } = this.#parts;
-    const [oldest] = this.#batch;
-    if (oldest !== undefined && env.clock.monotonicMs() - oldest.sinceMs > OVERDUE_MS) {
-      onOverdue(oldest.record, this.#failure);
-    }
     if (!this.#isWriting && this.#bytes > 0) void this.#writeAll();
   }
 

@@ -15,7 +15,6 @@ import { queueIn } from '../settings/settings.ts';
 
 /** How many streams one request to a queue's leader covers. */
 const STREAMS_AT_ONCE = 100;
-const CROWDED = 'jobs have failed over 2,000 times, so their oldest attempts expire: fix or drop those jobs';
 
 export class KeptAttempts implements StreamOwner {
   readonly waitsForMaxAge = true;
@@ -31,7 +30,7 @@ export class KeptAttempts implements StreamOwner {
 
   /** @throws LogError if the leader of a job's partition or of its history cannot be asked. */
   async rolesOf(name: string, streams: readonly string[]): Promise<ReadonlyMap<string, StreamRole>> {
-    const { host, attempts } = this.#context;
+    const { host } = this.#context;
     const reads = host.get(host.catalog.topic(name)!.partitions[0]!.groupId)?.reads;
     if (reads === undefined) throw new LogError('NOT_LEADER');
     const roles = new Map<string, StreamRole>(streams.map((stream) => [stream, 'leftover']));
@@ -50,9 +49,7 @@ export class KeptAttempts implements StreamOwner {
           const ids = jobsIn(stream).offsets.flatMap((offset) =>
             kept.has(offset) ? jobIdAt(topic, partition, offset) : [],
           );
-          const found = ids.length === 0 ? 'none' : await findAttemptOf(reads, stream, ids);
-          if (found === 'some') roles.set(stream, 'needed');
-          if (found === 'too-many') attempts.warnings.warn({ topic: topic.name, queue }, CROWDED, { jobs: ids });
+          if (ids.length > 0 && (await hasAttemptOf(reads, stream, ids))) roles.set(stream, 'needed');
         }
       }
     }
@@ -72,17 +69,13 @@ export class KeptAttempts implements StreamOwner {
 }
 
 /** A stream with more records than a reader searches is not kept, or a job that fails forever would fill the topic. */
-async function findAttemptOf(
-  reads: Partition['reads'],
-  stream: string,
-  jobs: readonly string[],
-): Promise<'some' | 'none' | 'too-many'> {
+async function hasAttemptOf(reads: Partition['reads'], stream: string, jobs: readonly string[]): Promise<boolean> {
   const name = Buffer.from(stream);
   const offsets = await newestOffsets(reads, name, SEARCHED_MAX + 1);
-  if (offsets.length > SEARCHED_MAX) return 'too-many';
+  if (offsets.length > SEARCHED_MAX) return false;
   for (const offset of offsets) {
     const stored = await reads.streamRecord(name, offset);
-    if (stored !== undefined && jobs.some((job) => attemptIn(stored.record, job) !== undefined)) return 'some';
+    if (stored !== undefined && jobs.some((job) => attemptIn(stored.record, job) !== undefined)) return true;
   }
-  return 'none';
+  return false;
 }
