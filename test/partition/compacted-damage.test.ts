@@ -43,15 +43,12 @@ test('a key that was deleted stays deleted when its old record comes back from a
   expect(await replica.wait(compact(replica, 1))).toMatchObject({ kind: 'done' });
   expect(await readAll(replica)).toEqual(['b=one', 'a=', 'c=one']);
 
-  expect(replica.partition.mayLackKeys).toBe(false);
-
   // The rest of the first entry is corrupted. The peer that supplies it has not compacted it yet.
   const file = disk.files().find((path) => Buffer.from(disk.peek(path)).includes('one') && path.endsWith('.segment'))!;
   disk.damage(file, (bytes) => bytes.with(4_096 + 100, bytes[4_096 + 100]! ^ 4));
   await readAll(replica);
   await replica.wait(replica.partition.damage.repairAll());
   expect(replica.partition.status.damage).toEqual([]);
-  expect(replica.partition.mayLackKeys).toBe(true);
 
   // The peers have compacted everything since. The leader queries this replica's progress and publishes it in the log.
   const before = Math.min(replica.partition.compactor.cleanOffset, 4);

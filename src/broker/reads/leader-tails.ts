@@ -16,7 +16,6 @@ import { ArchiveAway, type Replica } from '../../partition/index.ts';
 import { LogError, READ_LEVEL_MS, type ReadLevel } from '../../protocol/index.ts';
 import { isFromTail } from '../../protocol/read-defaults.ts';
 import type { ReadRequest } from '../api.ts';
-import { HourlyWarnings } from '../hourly-warnings.ts';
 import type { ReadSource } from './readers.ts';
 
 interface LeaderTailsParts extends Pick<NodeContext, 'nodeId' | 'env' | 'host' | 'peers' | 'routes'> {
@@ -31,8 +30,6 @@ export interface Reached {
 
 /** How long a read waits for a follower, which usually learns of a commit a moment after the client. */
 const USUAL_LAG_MS = 100;
-const MAY_MISS_KEYS =
-  'a restarted or repaired replica of a compacted topic has no leader, so its reads can miss keys: read at the level linearizable';
 
 export class LeaderTails {
   readonly #parts: LeaderTailsParts;
@@ -40,12 +37,10 @@ export class LeaderTails {
   readonly #ticks = new Map<Replica, { readonly ended: Promise<unknown>; shared?: Promise<number | undefined> }>();
   /** The term in which the last query of a replica has failed. */
   readonly #failedTerms = new WeakMap<Replica, number>();
-  readonly #warnings: HourlyWarnings;
   #hasAnyFailed = false;
 
   constructor(parts: LeaderTailsParts) {
     this.#parts = parts;
-    this.#warnings = new HourlyWarnings(parts.env);
   }
 
   /**
@@ -76,7 +71,6 @@ export class LeaderTails {
     if (isConfirmed) return { level, leaderTail: start.kind === 'latest' ? confirmedTail : undefined };
     const leaderTail = needsEnd || partition.isFarBehind ? await this.#leaderTail(source) : undefined;
     if (needsEnd && leaderTail === undefined) this.#refuseWithoutLeader(route);
-    if (leaderTail === undefined && route.topic.compaction !== undefined) this.#warnIfKeysMayLack(source);
     // This wait follows the query, whose tail must not cover records that are appended after the call.
     if (lateCommit !== undefined) await lateCommit;
     const needed = (needsEnd ? leaderTail : undefined) ?? (start.kind === 'offset' ? start.offset : 0);
@@ -147,13 +141,6 @@ export class LeaderTails {
     if (answer === undefined) this.#failedTerms.set(partition, partition.term);
     else this.#failedTerms.delete(partition);
     return answer?.tail;
-  }
-
-  /** A reader that gets the leader's tail needs no warning, because it continues to the superseding records. */
-  #warnIfKeysMayLack({ route, partition }: ReadSource): void {
-    const isAlone = partition.isFarBehind || partition.leader === undefined;
-    if (!isAlone || !partition.mayLackKeys || partition.reads.tail === 0) return;
-    this.#warnings.warn({ topic: route.topic.name, partition: route.partition.partition }, MAY_MISS_KEYS);
   }
 
   #refuseWithoutLeader(route: Route): never {
