@@ -43,7 +43,7 @@ export class Runner {
     this.#context = context;
     this.#rows = rows;
     this.#warnings = warnings;
-    this.#runs = new Runs(context, rows, authors, warnings);
+    this.#runs = new Runs(context, rows, authors);
     this.#passes = new Background(context.env.logger, 'the stored schedules were not examined');
     this.#agenda = new Agenda({
       nowMs: () => context.env.clock.nowMs(),

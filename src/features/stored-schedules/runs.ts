@@ -18,7 +18,6 @@
 import { onLogError } from '../../base/background.ts';
 import type { AppendRequest, Caller } from '../../broker/api.ts';
 import type { Context } from '../../broker/feature.ts';
-import type { HourlyWarnings } from '../../broker/hourly-warnings.ts';
 import { expectCurrentCatalog } from '../../broker/nodes/catalog-sync.ts';
 import { type CatalogTopic, isReadOnly, mirrorOf } from '../../machines/index.ts';
 import { crc32c } from '../../partition/index.ts';
@@ -39,7 +38,6 @@ import {
   type Target,
 } from '../../protocol/schedule/index.ts';
 import type { Authors } from './authors.ts';
-import { mayBeForgotten } from './hazards.ts';
 import { payerOf, type Row } from './machine/index.ts';
 import type { Rows } from './rows.ts';
 import { batchOf, jobOf } from './stored-record.ts';
@@ -58,20 +56,17 @@ export const FINISHED_KEPT_MS: number = 7 * 24 * 3_600_000;
 const APPEND_MS = 5_000;
 const NEVER = Number.POSITIVE_INFINITY;
 const CONTINUE: Outcome = { kind: 'continue' };
-const FORGOTTEN = 'a stored schedule resumes a run after a week, and may repeat its record: check for a duplicate';
 
 export class Runs {
   readonly #context: Context;
   readonly #rows: Rows;
   readonly #authors: Authors;
-  readonly #warnings: HourlyWarnings;
   readonly #caller: Caller = { name: 'schedules', address: '', protocol: 'in-process', inflightBytes: 0 };
 
-  constructor(context: Context, rows: Rows, authors: Authors, warnings: HourlyWarnings) {
+  constructor(context: Context, rows: Rows, authors: Authors) {
     this.#context = context;
     this.#rows = rows;
     this.#authors = authors;
-    this.#warnings = warnings;
   }
 
   /** When step() has something to do, unless the catalog changes. This evaluates no cron expression. */
@@ -151,9 +146,6 @@ export class Runs {
     );
     if (LogError.is(hasArrived)) return await this.#fail(row, () => state, hasArrived);
     if (hasArrived) return await this.#finish(row, target.dueMs);
-    if (mayBeForgotten(state, this.#context.env.clock.nowMs())) {
-      this.#warnings.warn({ schedule: row.name, topic: target.topic }, FORGOTTEN, { dueMs: target.dueMs });
-    }
     await this.#write(row, () => ({ ...state, id: this.#rows.newProducerId(), target: undefined }));
     return CONTINUE;
   }

@@ -1,4 +1,4 @@
-/** A schedule skips, repeats or overlaps no run in silence. */
+/** A schedule resumes interrupted runs, and skips or overlaps no run in silence. */
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -38,11 +38,11 @@ test('it warns of runs that a clock has settled in advance', async () => {
 });
 
 test.each([
-  { days: 1, isRecreated: false, count: 0 },
-  { days: 8, isRecreated: false, count: 1 },
-  { days: 1, isRecreated: true, count: 1 },
-])('an interrupted run warns only if its topic has forgotten it: %j', async ({ days, isRecreated, count }) => {
-  const { broker, client, topic, change, warnings } = await start();
+  { days: 1, isRecreated: false },
+  { days: 8, isRecreated: false },
+  { days: 1, isRecreated: true },
+])('an interrupted run is resumed, also if its topic has forgotten it: %j', async ({ days, isRecreated }) => {
+  const { broker, client, topic, change } = await start();
   const times = { everyMs: DAY_MS, missed: 'all' } as const;
   await (await client.schedule('s', times, RECORD)).stop();
   await change((state) => {
@@ -58,7 +58,6 @@ test.each([
   await client.schedule('s', times, RECORD);
   await broker.advance(1_000);
   expect((await client.topic(topic.name).tail()).offset).toBe(days + 1);
-  expect(warnings()).toEqual(Array(count).fill(expect.stringContaining('may repeat the record')));
 });
 
 test.each([

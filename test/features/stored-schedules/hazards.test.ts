@@ -1,4 +1,4 @@
-/** A stored schedule skips or repeats no run in silence. */
+/** A stored schedule skips no run in silence. */
 // @module-tag slow
 import { afterEach, expect, test, vi } from 'vitest';
 import { ScheduleAuthors } from '../../../src/api/schedule-authors.ts';
@@ -36,21 +36,6 @@ test('it warns once a clock that was ahead has been corrected', async () => {
   cluster.node('n1').life.skewMs = 0;
   await cluster.time.advance(5_000);
   expect(warningsOf(cluster, 'skips its runs')).toMatchObject([{ schedule }]);
-});
-
-test.each([
-  [1, []],
-  [8, [{ schedule, topic: 'mails' }]],
-])('a run that is interrupted for %i days causes the warnings %j', async (days, all) => {
-  const cluster = await withTopic();
-  await store(cluster, { everyMs: 1_000 });
-  vi.spyOn(ScheduleAuthors.prototype, 'append').mockReturnValueOnce(new Promise(() => undefined));
-  await cluster.time.advance(2_000);
-  await cluster.crash('n1');
-  cluster.node('n1').life.skewMs = days * DAY_MS;
-  await cluster.start('n1');
-  await cluster.time.advance(5_000);
-  expect(warningsOf(cluster, 'may repeat its record')).toMatchObject(all);
 });
 
 test.each(['all', 'one'])("with missed: '%s', a ninth change drops no wanted run in silence", async (missed) => {
