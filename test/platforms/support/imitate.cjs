@@ -102,12 +102,9 @@ const MODES = {
     slowDownFlushes();
   },
 
-  /** Child processes start under the same emulator or loader. */
+  /** Child processes start under the same emulator. */
   wrapper() {
-    const { NODE_WRAPPER, NATIVE_CHECKSUM } = process.env;
-    process.execPath = NODE_WRAPPER;
-    // The module's loader would ask this machine's ldd, and choose glibc.
-    if (NATIVE_CHECKSUM) process.env.NAPI_RS_NATIVE_LIBRARY_PATH = path.resolve('node_modules/@node-rs', NATIVE_CHECKSUM);
+    process.execPath = process.env.NODE_WRAPPER;
   },
 };
 

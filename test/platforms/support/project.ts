@@ -77,8 +77,9 @@ export class Project {
     for (const name of ['app.mjs', 'imitate.cjs']) fs.copyFileSync(`test/platforms/support/${name}`, this.path(name));
     const pack = `npm pack --silent --ignore-scripts --pack-destination "${this.#folder}"`;
     const tarball = execSync(pack, { encoding: 'utf8' }).trim();
-    const flags = ['--silent', '--no-audit', '--no-fund', '--prefer-offline', ...this.#target.installFlags];
-    execSync(`npm install ${flags.join(' ')} ./${tarball} kafkajs@2.2.4`, { cwd: this.#folder });
+    execSync(`npm install --silent --no-audit --no-fund --prefer-offline ./${tarball} kafkajs@2.2.4`, {
+      cwd: this.#folder,
+    });
     // Otherwise Wine would boot again whenever no program has run for some seconds.
     this.#wineServer('--persistent');
   }

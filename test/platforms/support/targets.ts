@@ -10,10 +10,8 @@ export interface Target {
   readonly name: string;
   /** The command that starts Node.js. */
   readonly node: readonly [program: string, ...args: string[]];
-  /** What a program there reports: platform, processor, and kind of checksums. */
+  /** What a program there reports: its platform and processor. */
   readonly reports: string;
-  /** Makes this machine's npm choose the optional packages of the platform. */
-  readonly installFlags: readonly string[];
   /** The modes of imitate.cjs. */
   readonly imitates: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
@@ -24,31 +22,20 @@ const STAND_INS: readonly Target[] = [
   {
     name: 'windows',
     node: [WINE, join(TOOLS, 'windows/bin/node.exe')],
-    reports: 'win32 x64 native',
-    installFlags: ['--os', 'win32'],
+    reports: 'win32 x64',
     imitates: ['open-folders', 'scanner', 'ctrl-c'],
   },
   {
     name: 'macos',
     // A shell of macOS starts with this limit of open files.
     node: ['sh', '-c', 'ulimit -Sn 256 && exec "$0" "$@"', process.execPath],
-    reports: `darwin ${process.arch} JavaScript`,
-    installFlags: ['--omit', 'optional'],
+    reports: `darwin ${process.arch}`,
     imitates: ['macos'],
-  },
-  {
-    name: 'musl',
-    node: [join(TOOLS, 'node-musl')],
-    reports: 'linux x64 native',
-    installFlags: ['--libc', 'musl'],
-    imitates: ['wrapper'],
-    env: { NODE_WRAPPER: join(TOOLS, 'node-musl'), NATIVE_CHECKSUM: 'crc32-linux-x64-musl/crc32.linux-x64-musl.node' },
   },
   {
     name: 'arm64',
     node: [join(TOOLS, 'node-arm64')],
-    reports: 'linux arm64 native',
-    installFlags: ['--cpu', 'arm64'],
+    reports: 'linux arm64',
     imitates: ['wrapper'],
     env: { NODE_WRAPPER: join(TOOLS, 'node-arm64') },
     electionMs: 6_000,
@@ -59,8 +46,7 @@ const STAND_INS: readonly Target[] = [
 export const NATIVE: Target = {
   name: 'native',
   node: [process.execPath],
-  reports: `${process.platform} ${process.arch} native`,
-  installFlags: [],
+  reports: `${process.platform} ${process.arch}`,
   imitates: process.platform === 'win32' ? ['ctrl-c'] : [],
 };
 
