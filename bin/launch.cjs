@@ -6,6 +6,15 @@
 const { existsSync } = require('node:fs');
 const { join } = require('node:path');
 
+// npm only warns about `engines`.
+const oldest = require('../package.json').engines.node.slice('>='.length);
+const [major, minor] = process.versions.node.split('.').map(Number);
+const [majorMin, minorMin] = oldest.split('.').map(Number);
+if (major < majorMin || (major === majorMin && minor < minorMin)) {
+  console.error(`logdrive: this is Node.js ${process.versions.node}; install Node.js ${oldest} or newer`);
+  process.exit(1);
+}
+
 const root = join(__dirname, '..');
 const built = join(root, 'dist/bin/logdrive.cjs');
 if (!existsSync(built)) {

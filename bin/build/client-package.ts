@@ -30,7 +30,7 @@ export async function writeClientPackage(at: { readonly root: string; readonly o
     bundle: true,
     platform: 'node',
     target: 'node26',
-    external: ['ws', '@node-rs/crc32'],
+    external: ['ws'],
     // Names are kept for stack traces.
     minify: true,
     keepNames: true,

@@ -31,7 +31,6 @@ const commonJs: BuildOptions = {
   outdir: 'dist/commonjs',
   outExtension: { '.js': '.cjs' },
   format: 'cjs',
-  external: ['@node-rs/crc32'],
   define: { ...NODE_GLOBALS, 'import.meta.url': 'urlOfBundle' },
   banner: { js: `${HOST_GLOBAL} const urlOfBundle = require('node:url').pathToFileURL(__filename).href;` },
 };

@@ -6,7 +6,7 @@
  * zeros, which do not change a checksum whose state is 0, and a rest. SIMD does this for 16 bytes at a time.
  */
 
-type Crc = (bytes: Uint8Array, seed: number) => number;
+type Crc = (bytes: Uint8Array, seed?: number) => number;
 
 /** The longest distance, rounded up to whole steps. */
 const HISTORY_BYTES = 5_312;
@@ -41,7 +41,7 @@ export function foldingCrc(ofRest: Crc): Crc {
   const { memory, fold } = new WebAssembly.Instance(new WebAssembly.Module(Buffer.from(CODE, 'base64'))).exports;
   const window = new Uint8Array(memory.buffer);
   const firstWord = new DataView(memory.buffer, HISTORY_BYTES, 4);
-  return (bytes, seed) => {
+  return (bytes, seed = 0) => {
     const removed = bytes.length - HISTORY_BYTES - (bytes.length % STEP_BYTES);
     window.fill(0, 0, HISTORY_BYTES);
     for (let at = 0; at < removed; at += CHUNK_BYTES) {

@@ -12,7 +12,7 @@
  *
  * The version of the identity, which lists the files, covers this format.
  */
-import { crc32c, crc32cOfRange } from '../disk/checksum.ts';
+import { crc32c } from '../disk/checksum.ts';
 import { totalBytes } from '../disk/disk.ts';
 import { FieldReader, putU64 } from '../disk/fields.ts';
 import { decodeEntries } from '../log/format.ts';
@@ -108,7 +108,7 @@ export function encodeBlock(records: readonly Uint8Array[], position: ByteCount,
   header.set(MAGIC, MAGIC_AT);
   header.writeUInt32LE(position, 8);
   header.writeUInt32LE(totalBytes(records), 12);
-  let sum = crc32cOfRange(header, MAGIC_AT, BLOCK_HEADER_BYTES, seed);
+  let sum = crc32c(header.subarray(MAGIC_AT, BLOCK_HEADER_BYTES), seed);
   for (const chunk of records) sum = crc32c(chunk, sum);
   header.writeUInt32LE(sum, 0);
   return [header, ...records];

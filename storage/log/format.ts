@@ -28,7 +28,7 @@
  * before the same header, and a different payload (compacted-entry.ts).
  */
 import assert from 'node:assert/strict';
-import { crc32c, crc32cFrom, crc32cOfRange } from '../disk/checksum.ts';
+import { crc32c } from '../disk/checksum.ts';
 import { StorageError } from '../disk/errors.ts';
 import { getU64, idAt, putId, putU64 } from '../disk/fields.ts';
 import type {
@@ -143,7 +143,7 @@ export function encodeEntry(
   view.setUint32(88, chain.high, true);
   view.setUint32(92, chain.low, true);
   if (isBatch) for (let at = 0; at < BATCH_UNCHECKED_BYTES; at++) scratch[ENTRY_HEADER_BYTES + at] = payload[at]!;
-  view.setUint32(0, crc32cOfRange(scratch, 4, isBatch ? BATCH_PROBE_BYTES : ENTRY_HEADER_BYTES), true);
+  view.setUint32(0, crc32c(scratch.subarray(4, isBatch ? BATCH_PROBE_BYTES : ENTRY_HEADER_BYTES)), true);
   const header: EntryHeader = {
     kind: entry.kind,
     flags: 0,
@@ -185,7 +185,7 @@ export function parseEntryHeader(
   if (isBatch && payloadBytes < BATCH_UNCHECKED_BYTES) return 'corrupt';
   const checkedEnd = at + (isBatch ? BATCH_PROBE_BYTES : ENTRY_HEADER_BYTES);
   if (checkedEnd > end) return 'short';
-  if (crc32cOfRange(bytes, at + 4, checkedEnd) !== view.getUint32(at, true)) return 'corrupt';
+  if (crc32c(bytes.subarray(at + 4, checkedEnd)) !== view.getUint32(at, true)) return 'corrupt';
   const header = headerFields(bytes, view, at);
   if (typeof header === 'string') return header;
   if (isBatch && batchChecksum(bytes, at + ENTRY_HEADER_BYTES) !== header.payloadChecksum) return 'corrupt';
@@ -272,7 +272,7 @@ export function isPayloadIntact(header: EntryHeader, payload: Uint8Array): boole
   if (payload.length !== payloadBytes) return false;
   // A compacted payload has a checksum over all of it. A whole batch has its own checksum.
   const isWholeBatch = header.kind === 'batch' && header.compacted === undefined;
-  return crc32cFrom(payload, isWholeBatch ? BATCH_UNCHECKED_BYTES : 0) === payloadChecksum;
+  return crc32c(isWholeBatch ? payload.subarray(BATCH_UNCHECKED_BYTES) : payload) === payloadChecksum;
 }
 
 /** Whether the header's chain follows from the chain before it. */

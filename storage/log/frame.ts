@@ -15,7 +15,7 @@
  *        52  u32  entry count
  *        56  40B  log point before the first entry (log-point.ts), with which recovery continues after damage
  */
-import { crc32c, crc32cOfRange } from '../disk/checksum.ts';
+import { crc32c } from '../disk/checksum.ts';
 import { fromHex, getU64, putU64 } from '../disk/fields.ts';
 import type { ByteCount, LogIndex } from '../types.ts';
 import { getPoint, type LogPoint, putPoint } from './log-point.ts';
@@ -60,7 +60,7 @@ export function encodeFrameHeader(frame: FrameHeader, seed: number): Uint8Array 
   view.setUint32(48, frame.bodyBytes, true);
   view.setUint32(52, frame.entryCount, true);
   putPoint(view, 56, frame.before);
-  view.setUint32(0, crc32cOfRange(scratch, 4, FRAME_HEADER_BYTES, seed), true);
+  view.setUint32(0, crc32c(scratch.subarray(4, FRAME_HEADER_BYTES), seed), true);
   const bytes = Buffer.allocUnsafe(FRAME_HEADER_BYTES);
   bytes.set(scratch);
   return bytes;

@@ -11,13 +11,14 @@
  * A log gets its slot after its standing is durable, so the slot also reveals the loss of both. A crash can leave the
  * slot of a removed log, so it is cleared before a replica returns to the node.
  */
-import { crc32cOfRange } from '../disk/checksum.ts';
+import { crc32c } from '../disk/checksum.ts';
 import { type Disk, joinPath } from '../disk/disk.ts';
 import {
   decodeEnvelope,
   ENVELOPE_BYTES,
   type EnvelopeKind,
   encodeEnvelope,
+  envelopeStart,
   envelopeSum,
   SUM_AT,
 } from '../disk/envelope.ts';
@@ -31,12 +32,9 @@ import type { Loss } from './doubt.ts';
 export const WITNESS_NAME = 'witness';
 const KIND: EnvelopeKind = { magic: 'LDWITNS ', version: 1, bodyBytesMax: 20 };
 const SLOT_BYTES = 64;
-/** Free slots have a checksum too, so that zeros count as damage. */
-const FREE_SLOT = encodeEnvelope(KIND, new Uint8Array(0));
 /** A thousand slots may change twice a second, so all are encoded in this buffer, whose start never changes. */
-const SCRATCH = encodeEnvelope(KIND, new Uint8Array(KIND.bodyBytesMax));
+const SCRATCH = Uint8Array.of(...envelopeStart(KIND, KIND.bodyBytesMax), ...new Uint8Array(KIND.bodyBytesMax));
 const SCRATCH_VIEW = new DataView(SCRATCH.buffer);
-const START_SUM = envelopeSum(SCRATCH);
 /** Replaces a lost slot until its log is opened. Every log ends before it. */
 const UNKNOWN_END: LogEnd = { segmentId: Number.MAX_SAFE_INTEGER, index: 0 };
 /** No log ends before this. */
@@ -76,7 +74,7 @@ function encodeSlot(groupId: GroupId, { segmentId, index }: LogEnd): Uint8Array 
   SCRATCH_VIEW.setUint32(ENVELOPE_BYTES, groupId, true);
   putU64(SCRATCH_VIEW, ENVELOPE_BYTES + 4, segmentId);
   putU64(SCRATCH_VIEW, ENVELOPE_BYTES + 12, index);
-  SCRATCH_VIEW.setUint32(SUM_AT, crc32cOfRange(SCRATCH, ENVELOPE_BYTES, SCRATCH.length, START_SUM), true);
+  SCRATCH_VIEW.setUint32(SUM_AT, crc32c(SCRATCH.subarray(ENVELOPE_BYTES), envelopeSum(SCRATCH)), true);
   return SCRATCH;
 }
 
@@ -211,7 +209,9 @@ export class Witness {
   async #write(): Promise<void> {
     const bytes = new Uint8Array((this.#logs.size + this.#freeSlots.length) * SLOT_BYTES);
     for (const { slot, encoded } of this.#logs.values()) bytes.set(encoded, slot * SLOT_BYTES);
-    for (const slot of this.#freeSlots) bytes.set(FREE_SLOT, slot * SLOT_BYTES);
+    // Free slots have a checksum too, so that zeros count as damage.
+    const freeSlot = encodeEnvelope(KIND, new Uint8Array(0));
+    for (const slot of this.#freeSlots) bytes.set(freeSlot, slot * SLOT_BYTES);
     const path = joinPath(this.#directory, WITNESS_NAME);
     const exists = (await this.#disk.stat(path)) !== undefined;
     this.#isNameDurable &&= exists;

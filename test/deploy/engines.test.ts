@@ -14,7 +14,7 @@ interface Locked {
 test('npm install prints no EBADENGINE warning on the oldest supported Node.js', () => {
   const packages = Object.entries<Locked>(JSON.parse(readFileSync('package-lock.json', 'utf8')).packages);
   const refusing = packages.filter(
-    ([, { optional, engines }]) => !optional && !satisfies('26.0.0', engines?.node ?? '*'),
+    ([, { optional, engines }]) => !optional && !satisfies('26.14.0', engines?.node ?? '*'),
   );
   expect(refusing.map(([path]) => path)).toEqual([]);
 });

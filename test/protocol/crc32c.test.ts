@@ -1,10 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { crc32cJoin, crc32cPortable } from '../../src/protocol/index.ts';
+import { crc32c } from '../../storage/index.ts';
 import { randomBelow, randomBytes, SEED } from './support/fuzz.ts';
 
 const text = new TextEncoder();
-// An optional dependency: absent where no binary was built for the platform.
-const native = await import('@node-rs/crc32').then((module) => module.crc32c).catch(() => undefined);
 
 describe('crc32cPortable', () => {
   // The check value of the polynomial, and the examples of RFC 3720 appendix B.4.
@@ -27,19 +26,19 @@ describe('crc32cPortable', () => {
     }
   });
 
-  test.skipIf(native === undefined)('equals the native one at every length and alignment', () => {
+  test('equals the checksum of Node.js at every length and alignment', () => {
     const below = randomBelow(SEED);
     const bytes = randomBytes(below, 4096);
     for (let length = 0; length < 200; length++) {
       const at = below(16);
       const part = bytes.subarray(at, at + length);
-      expect(crc32cPortable(part)).toBe(native!(part));
+      expect(crc32cPortable(part)).toBe(crc32c(part));
     }
     for (let round = 0; round < 200; round++) {
       const start = below(bytes.length);
       const part = bytes.subarray(start, start + below(bytes.length - start));
       const seed = below(0x1_0000_0000);
-      expect(crc32cPortable(part, seed)).toBe(native!(part, seed));
+      expect(crc32cPortable(part, seed)).toBe(crc32c(part, seed));
     }
   });
 });

@@ -1,7 +1,7 @@
 /** Checksums, chain and entries: known values, both implementations of CRC-32C, and what a reader refuses. */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { crc32c, crc32cPortable } from '../../storage/disk/checksum.ts';
+import { crc32c } from '../../storage/disk/checksum.ts';
 import { FieldReader, FieldWriter, getU64, putU64 } from '../../storage/disk/fields.ts';
 import {
   decodeEntries,
@@ -53,11 +53,10 @@ describe('CRC-32C', () => {
     expect(crc32c(new Uint8Array(0), 77)).toBe(77);
   });
 
-  test('is the same however it is computed, in one piece or in several', async () => {
+  test('is the same in one piece or in several', async () => {
     await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 700 }), fc.nat(700), fc.nat(0xffff_ffff), (bytes, cut, seed) => {
         const whole = crc32c(bytes, seed);
-        expect(crc32cPortable(bytes, seed)).toBe(whole);
         expect(crc32c(bytes.subarray(cut), crc32c(bytes.subarray(0, cut), seed))).toBe(whole);
       }),
     );

@@ -1,7 +1,8 @@
 /** Folding changes no checksum. The expected values come from the loop in JavaScript. */
 import { expect, test } from 'vitest';
+import { crc32cPortable } from '../../src/protocol/index.ts';
 import type * as Checksum from '../../storage/disk/checksum.ts';
-import { crc32c, crc32cPortable } from '../../storage/disk/checksum.ts';
+import { crc32c } from '../../storage/disk/checksum.ts';
 import { FOLDED_BYTES_MIN, foldingCrc } from '../../storage/disk/fold-checksum.ts';
 import { Prng } from '../raft/support/prng.ts';
 import { amount, firstSeed } from '../support/amount.ts';
@@ -9,8 +10,8 @@ import { privateCopies, REFUSING_WEBASSEMBLY } from '../support/private-copies.t
 
 const copyWith = privateCopies<typeof Checksum>('storage/disk/checksum.ts');
 const folding = foldingCrc(crc32cPortable);
-/** The native module and folding begin at the first two sizes. At the others, folding needs a further chunk. */
-const THRESHOLDS = [512, FOLDED_BYTES_MIN, 54_464, 54_528, 103_616, 103_680];
+/** Folding begins at the first size. At the others, folding needs a further chunk. */
+const THRESHOLDS = [FOLDED_BYTES_MIN, 54_464, 54_528, 103_616, 103_680];
 
 test('the checksum is the same with and without WebAssembly, at every alignment and around each threshold', () => {
   const random = new Prng(firstSeed());

@@ -10,7 +10,7 @@ const MiB = 1024 * 1024;
 const MEMORY_GOOD_BYTES = 512 * MiB;
 /** Flushes use up to three threads; reads need at least one more. */
 const THREADS_MIN = 4;
-/** The oldest major version, as in package.json. Newer versions are not tested. */
+/** The tested major version. The launcher refuses older versions. */
 const NODE_MAJOR = 26;
 
 /** @param softLimit undefined if it is unknown or unlimited. */
@@ -68,11 +68,9 @@ export function checkRuntime({
 }): Finding[] {
   const major = Number.parseInt(version.slice(1), 10);
   const node =
-    major < NODE_MAJOR
-      ? failure('node', version, `logdrive requires Node.js ${NODE_MAJOR} or later`)
-      : major === NODE_MAJOR
-        ? ok('node', version)
-        : warning('node', version, `logdrive is tested on Node.js ${NODE_MAJOR}`);
+    major === NODE_MAJOR
+      ? ok('node', version)
+      : warning('node', version, `logdrive is tested on Node.js ${NODE_MAJOR}`);
   const found = `UV_THREADPOOL_SIZE ${threadPoolSize}`;
   const threads =
     threadPoolSize < THREADS_MIN

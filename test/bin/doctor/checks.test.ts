@@ -136,8 +136,8 @@ describe('limits', () => {
   });
 
   test.each([
-    { version: 'v26.0.0', threadPoolSize: 12, levels: ['ok', 'ok'] },
-    { version: 'v24.16.0', threadPoolSize: 4, levels: ['failure', 'ok'] },
+    { version: 'v26.14.0', threadPoolSize: 12, levels: ['ok', 'ok'] },
+    { version: 'v26.15.1', threadPoolSize: 4, levels: ['ok', 'ok'] },
     { version: 'v27.1.0', threadPoolSize: 2, levels: ['warning', 'warning'] },
   ])('$version with $threadPoolSize threads: $levels', ({ levels, ...readings }) => {
     expect(checkRuntime(readings).map(({ level }) => level)).toEqual(levels);
@@ -219,7 +219,7 @@ test('the verdict is the worst finding of all checks', () => {
     eventLoop: { observedMs: 3_000, p99Ms: 1, maxMs: 2 },
     openFiles: { softLimit: 1_024 },
     memory: { limitBytes: undefined, heapLimitBytes: GiB },
-    runtime: { version: 'v26.0.0', threadPoolSize: 12 },
+    runtime: { version: 'v26.14.0', threadPoolSize: 12 },
   };
   const { verdict, findings } = diagnose('/data', readings, 200);
   expect(verdict).toBe('failure');

@@ -7,7 +7,7 @@ await client.admin.createTopic({ name, streams: true });
 await client.admin.ensureQueue({ topic: name, name: 'work' });
 const topic = client.topic(name, json());
 const producer = topic.producer();
-// The last one needs the large buffers of the socket, and the native checksum where there is one.
+// The last one needs the large buffers of the socket, and the runtime's checksum where there is one.
 await Promise.all([1, 2, 300_000].map((size) => producer.send({ key: 'chat', value: 'ü'.repeat(size) })));
 
 async function sizesOf(records) {

@@ -1,9 +1,10 @@
 /** Finds the fast paths of the codecs that a runtime cannot take. It also runs as a bundle in other runtimes. */
+import { crc32cPortable } from '../../../src/protocol/crc32c.ts';
 import { CODECS, decompress } from '../../../src/protocol/decompress.ts';
 import { newWorkspace } from '../../../src/protocol/fast-loops.ts';
 import { releaseOutput } from '../../../src/protocol/zlib-internals.ts';
 import { pooledCoder } from '../../../storage/archive/coder.ts';
-import { crc32c, crc32cPortable } from '../../../storage/disk/checksum.ts';
+import { crc32c } from '../../../storage/disk/checksum.ts';
 import { FRAMES, PLAIN } from '../../support/compressed-batches.ts';
 
 export interface FastPaths {
