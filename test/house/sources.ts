@@ -38,13 +38,9 @@ function withoutComments(text: string): string {
   return text.replace(TOKEN, (found) => (isComment(found) ? found.replace(/[^\n]/g, ' ') : found));
 }
 
-/** The lines of `text` without strings and without the code that a mutant's comment quotes. */
+/** The lines of `text` without strings. */
 export function linesWithoutStrings(text: string): string[] {
-  const bare = text.replace(TOKEN, (found) => {
-    if (!isComment(found)) return found.replace(/[^\n]+/g, '');
-    return found.startsWith('// Mutant, ') ? '// Mutant' : found;
-  });
-  return bare.split('\n');
+  return text.replace(TOKEN, (found) => (isComment(found) ? found : found.replace(/[^\n]+/g, ''))).split('\n');
 }
 
 function importsOf(path: string, code: string): string[] {
