@@ -5,7 +5,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { repositoryRoot } from './machine.ts';
 import { type ProcessSample, peakBytesOf, sampleProcess } from './process-use.ts';
 import { type Scrape, scrape } from './scrape.ts';
@@ -72,6 +71,8 @@ export class BenchNode {
       ...[...profileFlags, builtEntry(), 'serve', '--supervised', '--node-id', id, '--data-dir', dataDir],
       ...['--listen', this.address, '--peer-listen', `127.0.0.1:${peerPort}`],
       ...(peers === '' ? [] : ['--peers', peers]),
+      // The first scrub would begin after a minute, and slow whichever measurement runs then.
+      ...['--scrub-period-ms', '0'],
       ...['--bootstrap', '--log-level', 'warn', '--log-pretty', 'no', ...flags],
     ];
     const child = spawn(process.execPath, args, {
@@ -115,13 +116,6 @@ export class BenchNode {
     clearTimeout(timer);
     if (trouble === undefined) return;
     throw new Error(`${this.id} could not be started on ${this.address}: ${trouble}. It wrote: ${this.#log.trim()}`);
-  }
-
-  /** Freezes the process for a while, as a suspended virtual machine would. */
-  async pause(ms: number): Promise<void> {
-    this.#child?.kill('SIGSTOP');
-    await delay(ms);
-    this.#child?.kill('SIGCONT');
   }
 
   /** The peak resident memory over all starts of this node. Undefined on a system that does not report it. */

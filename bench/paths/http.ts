@@ -1,4 +1,4 @@
-/** Many records in each request over HTTP: JSON pages, JSON and NDJSON appends, and Durable Streams. */
+/** Requests over HTTP: JSON pages, JSON and NDJSON appends of many records, and Durable Streams. */
 import assert from 'node:assert/strict';
 import { listsOf, nearSite, type Path, type PathContext, recordCount, type Site, timed } from './path.ts';
 
@@ -88,9 +88,28 @@ const durableAppends: Path = {
   },
 };
 
+const durableReads: Path = {
+  name: 'durable-read',
+  item: 'read',
+  async prepare(context) {
+    const site = await nearSite(context);
+    const stream = '/v1/stream/chat';
+    const body = `[${context.events[0]!.value}]`;
+    await send(site, 'PUT', stream, body);
+    const reads = context.scaled(2_000);
+    return () =>
+      timed(site, reads, async () => {
+        for (let count = 0; count < reads; count++) {
+          assert.equal(await (await fetch(`http://${site.address}${stream}`)).text(), body);
+        }
+      });
+  },
+};
+
 export const HTTP_PATHS: readonly Path[] = [
   pages,
   appends('http-append', JSON_TYPE, (records) => JSON.stringify({ records })),
   appends('http-ndjson', 'application/x-ndjson', (records) => records.map((one) => JSON.stringify(one)).join('\n')),
   durableAppends,
+  durableReads,
 ];

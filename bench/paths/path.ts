@@ -2,7 +2,8 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
-import type { Client } from '../../src/client/index.ts';
+import { setTimeout as delay } from 'node:timers/promises';
+import { type Client, utf8 } from '../../src/client/index.ts';
 import { freePorts } from '../../src/tools/crash-lab/free-ports.ts';
 import { BenchCluster } from '../bench-cluster.ts';
 import { builtEntry } from '../bench-node.ts';
@@ -105,6 +106,20 @@ export function runCommand(
   return runProgram(context, command, stdin === undefined ? {} : { stdin });
 }
 
+/** Appends records of 100 bytes in large batches. */
+export async function appendBacklog(
+  { client }: Site,
+  topic: string,
+  count: number,
+  keyOf?: (at: number) => string,
+): Promise<void> {
+  await using producer = client.topic(topic, utf8).producer();
+  const value = 'x'.repeat(100);
+  for (let at = 0; at < count; at++) {
+    if (!producer.enqueue({ value, ...(keyOf && { key: keyOf(at) }) })) await producer.drained();
+  }
+}
+
 /** Appends enough other records that the node reads the earlier ones from its files. */
 export async function displaceCache({ client }: Site): Promise<void> {
   await client.admin.createTopic({ name: 'filler' });
@@ -115,6 +130,15 @@ export async function displaceCache({ client }: Site): Promise<void> {
 export async function recordCount({ client }: Site, topic: string): Promise<number> {
   const { partitions } = await client.admin.describeTopic(topic);
   return partitions.reduce((sum, { tail }) => sum + (tail ?? 0), 0);
+}
+
+/** @throws Error if the condition does not hold within five minutes. */
+export async function until(what: string, holds: () => boolean | Promise<boolean>, pollMs = 5): Promise<void> {
+  const deadlineMs = performance.now() + 300_000;
+  while (!(await holds())) {
+    if (performance.now() > deadlineMs) throw new Error(`timeout while waiting for ${what}`);
+    await delay(pollMs);
+  }
 }
 
 export function range(count: number): number[] {

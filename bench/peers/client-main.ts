@@ -4,33 +4,20 @@
  */
 import { openDriver } from './drivers.ts';
 import { arriving, looping, oneAtATime } from './job-loads.ts';
-import type { Driver, DriverName, GroupMembership, JobQueue, Offer, QueueSpec } from './peer.ts';
+import type { Driver, DriverName, JobQueue, Offer, QueueSpec } from './peer.ts';
 import { PeersDir } from './peers-dir.ts';
-import {
-  Beat,
-  type BeatOptions,
-  consume,
-  createPartitions,
-  firstAppends,
-  http,
-  produce,
-  SteadyLoad,
-  singles,
-  spread,
-  work,
-} from './works.ts';
+import { consume, createPartitions, firstAppends, produce, SteadyLoad, singles, spread, work } from './works.ts';
 
 /** The requests of the bench with their results. */
 export interface ClientCalls {
   open(args: { driver: DriverName; settings: unknown; peersDir: string }): Promise<Offer>;
-  createTopic(args: { topic: string; partitions?: number }): Promise<void>;
+  createTopic(args: { topic: string }): Promise<void>;
   deleteTopic(args: { topic: string }): Promise<void>;
   leader(args: { topic: string }): Promise<number | null>;
   produce: OnOpened<typeof produce>;
   consume: OnOpened<typeof consume>;
   firstAppends: OnOpened<typeof firstAppends>;
   singles: OnOpened<typeof singles>;
-  http: OnOpened<typeof http>;
   work: OnOpened<typeof work>;
   createPartitions: OnOpened<typeof createPartitions>;
   spread: OnOpened<typeof spread>;
@@ -42,11 +29,6 @@ export interface ClientCalls {
   startLoad(args: { topic: string; size: number; loops: number }): Promise<void>;
   gap(args: { watchMs: number; timeoutMs: number }): Promise<number>;
   stopLoad(args: Record<string, never>): Promise<void>;
-  startBeat(args: BeatOptions): Promise<void>;
-  stopBeat(args: Record<string, never>): Promise<void>;
-  joinGroup(args: GroupMembership): Promise<void>;
-  /** Partition and time of each record that the group's consumer received. */
-  deliveries(args: { sinceMs: number }): Promise<[partition: number, atMs: number][]>;
   close(args: Record<string, never>): Promise<void>;
 }
 
@@ -65,8 +47,6 @@ export type AnswerMessage =
 let opened: Driver | undefined;
 let openedQueue: JobQueue | undefined;
 let load: SteadyLoad | undefined;
-let beat: Beat | undefined;
-const received: [partition: number, atMs: number][] = [];
 
 function driver(): Driver {
   if (opened === undefined) throw new Error('no driver is open');
@@ -81,23 +61,11 @@ function queue(): JobQueue {
 const CALLS: ClientCalls = {
   async open({ driver: name, settings, peersDir }) {
     opened = await openDriver(name, settings, new PeersDir(peersDir));
-    const names = [
-      'sender',
-      'produce',
-      'consume',
-      'httpRequest',
-      'leader',
-      'singlesOverHttp',
-      'work',
-      'spread',
-      'openQueue',
-      'consumesOnce',
-      'polls',
-    ] as const;
+    const names = ['sender', 'produce', 'consume', 'leader', 'work', 'spread', 'openQueue', 'polls'] as const;
     const offered = names.filter((each) => opened?.[each] !== undefined);
     return Object.fromEntries(offered.map((each) => [each, true]));
   },
-  createTopic: ({ topic, partitions }) => driver().createTopic(topic, partitions),
+  createTopic: ({ topic }) => driver().createTopic(topic),
   async deleteTopic({ topic }) {
     await driver().deleteTopic?.(topic);
   },
@@ -107,7 +75,6 @@ const CALLS: ClientCalls = {
   consume: (args) => consume(driver(), args),
   firstAppends: (args) => firstAppends(driver(), args),
   singles: (args) => singles(driver(), args),
-  http: (args) => http(driver(), args),
   work: (args) => work(driver(), args),
   createPartitions: (args) => createPartitions(driver(), args),
   spread: (args) => spread(driver(), args),
@@ -132,19 +99,6 @@ const CALLS: ClientCalls = {
     await load?.stop();
     load = undefined;
   },
-  async startBeat(args) {
-    beat = new Beat(driver(), args);
-  },
-  async stopBeat() {
-    await beat?.stop();
-    beat = undefined;
-  },
-  async joinGroup(args) {
-    const { joinGroup } = driver();
-    if (joinGroup === undefined) throw new Error('this driver does not support groups');
-    await joinGroup(args, (partition) => void received.push([partition, Date.now()]));
-  },
-  deliveries: async ({ sinceMs }) => received.filter(([, atMs]) => atMs >= sinceMs),
   async close() {
     await opened?.close();
     opened = undefined;

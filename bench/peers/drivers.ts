@@ -12,8 +12,6 @@ const OPENERS: { readonly [K in DriverName]: () => Promise<Open> } = {
   redis: async () => (await import('./redis.ts')).openRedis,
   bullmq: async () => (await import('./bullmq.ts')).openBullmq,
   'pg-boss': async () => (await import('./pg-boss.ts')).openPgBoss,
-  amqplib: async () => (await import('./amqplib.ts')).openAmqplib,
-  etcd: async () => (await import('./etcd.ts')).openEtcd,
 };
 
 export async function openDriver(name: DriverName, settings: unknown, tools: PeersDir): Promise<Driver> {

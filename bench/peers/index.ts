@@ -1,13 +1,11 @@
 /** All systems in the order of the comparison, and the options that select them. */
 import type { TextSpec } from '../scenario.ts';
 import { bullmq, bullmqAlways } from './bullmq.ts';
-import { etcd } from './etcd.ts';
 import { kafka } from './kafka.ts';
 import { natsPeer } from './nats.ts';
 import type { Peer, QueuePeer } from './peer.ts';
 import { defaultPeersDir } from './peers-dir.ts';
 import { pgBoss } from './pg-boss.ts';
-import { rabbitmq } from './rabbitmq.ts';
 import { redis } from './redis.ts';
 
 export const QUEUE_PEERS: readonly QueuePeer[] = [bullmq, pgBoss];
@@ -15,10 +13,8 @@ export const QUEUE_PEERS: readonly QueuePeer[] = [bullmq, pgBoss];
 export const PEERS: readonly Peer[] = [
   natsPeer('nats', 'default'),
   natsPeer('nats-always', 'always'),
-  etcd,
   kafka,
   redis,
-  rabbitmq,
   ...QUEUE_PEERS,
   bullmqAlways,
 ];

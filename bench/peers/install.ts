@@ -12,7 +12,6 @@ import { onPath, type PeersDir } from './peers-dir.ts';
 /** Fixed versions, so that results can be compared. */
 const VERSIONS = {
   'nats-server': 'v2.15.2',
-  etcd: 'v3.7.3',
   kafka: '4.1.2',
 } as const;
 
@@ -22,25 +21,12 @@ const PACKAGES: Readonly<Record<string, string>> = {
   kafkajs: '2.2.4',
   '@platformatic/kafka': '2.15.0',
   redis: '6.3.1',
-  amqplib: '2.3.1',
   bullmq: '6.9.0',
   ioredis: '5.11.1',
   'pg-boss': '12.40.0',
-  '@durable-streams/server': '0.3.7',
   '@event-driven-io/emmett': '0.42.0',
   '@event-driven-io/emmett-postgresql': '0.42.0',
 };
-
-const ETCD_MAIN = `package main
-
-import (
-\t"os"
-
-\t"go.etcd.io/etcd/server/v3/etcdmain"
-)
-
-func main() { etcdmain.Main(os.Args) }
-`;
 
 /** A project without code that only has dependencies: the servers and their tools. */
 const KAFKA_POM = `<project xmlns="http://maven.apache.org/POM/4.0.0">
@@ -76,7 +62,7 @@ const STEPS: readonly Step[] = [
   {
     what: 'npm clients',
     needs: 'npm',
-    peers: ['nats', 'nats-always', 'kafka', 'redis', 'rabbitmq', 'bullmq', 'bullmq-always', 'pg-boss'],
+    peers: ['nats', 'nats-always', 'kafka', 'redis', 'bullmq', 'bullmq-always', 'pg-boss'],
     async run(tools) {
       await mkdir(tools.npmDir, { recursive: true });
       await writeFile(
@@ -96,21 +82,6 @@ const STEPS: readonly Step[] = [
       await mkdir(bin, { recursive: true });
       const module = `github.com/nats-io/nats-server/v2@${VERSIONS['nats-server']}`;
       await command('go', ['install', '-p', '1', module], tools.path, { GOBIN: bin });
-    },
-  },
-  {
-    what: `etcd ${VERSIONS.etcd}`,
-    needs: 'go',
-    peers: ['etcd'],
-    async run(tools) {
-      // `go install` rejects modules with replace directives, so etcd is built as a dependency of a small module.
-      const dir = join(tools.path, 'etcd');
-      await rm(dir, { recursive: true, force: true });
-      await mkdir(dir, { recursive: true });
-      await writeFile(join(dir, 'main.go'), ETCD_MAIN);
-      await command('go', ['mod', 'init', 'etcd'], dir);
-      await command('go', ['get', `go.etcd.io/etcd/server/v3@${VERSIONS.etcd}`], dir);
-      await command('go', ['build', '-p', '1', '-o', tools.program('etcd'), '.'], dir);
     },
   },
   {

@@ -20,27 +20,11 @@ export interface KafkaSettings {
   readonly jarsDir: string;
 }
 
-/** The smallest session that brokers allow by default. */
-export const KAFKA_SESSION_MS = 6_000;
-/** Consumers learn of a rebalance from the response to a heartbeat. The default is 3 s. */
-export const HEARTBEAT_MS = 500;
-/** Interval in which consumers commit their offsets, as with logdrive. */
-export const SAVE_MS = 1_000;
-
 export const REPLICAS: number = NODES;
 export const IN_SYNC_MIN = 2;
 /** Brokers accept batches of at most 1 MiB; the rest is for headers. */
 const BATCH_BYTES = 900_000;
 const RECORD_OVERHEAD_BYTES = 20;
-
-const PROPERTIES = {
-  'min.insync.replicas': IN_SYNC_MIN,
-  // These settings are for the newer group protocol, in which the brokers set the times of all consumers.
-  'group.consumer.min.session.timeout.ms': KAFKA_SESSION_MS,
-  'group.consumer.session.timeout.ms': KAFKA_SESSION_MS,
-  'group.consumer.min.heartbeat.interval.ms': HEARTBEAT_MS,
-  'group.consumer.heartbeat.interval.ms': HEARTBEAT_MS,
-};
 
 /** Number of records that are passed to a library as one batch. */
 export function batchRecords(size: number): number {
@@ -64,7 +48,7 @@ async function start(context: BenchContext, tools: PeersDir, dir: string): Promi
     nodes: NODES,
     classPath: join(tools.jarsDir, '*'),
     jvm: KAFKA_JVM,
-    properties: PROPERTIES,
+    properties: { 'min.insync.replicas': IN_SYNC_MIN },
   });
   const isReady = (at: number) => (): Promise<boolean> => listens(brokerPorts[at]!);
   const { look, failover } = await startServers(context, processes, { isReady, timeoutMs: READY_MS_MAX });
@@ -88,19 +72,6 @@ async function start(context: BenchContext, tools: PeersDir, dir: string): Promi
         driver: 'platformatic',
         settings,
         targets: library,
-      },
-    ],
-    groupClients: [
-      { label: `kafkajs ${tools.packageVersion('kafkajs')}`, driver: 'kafkajs', settings },
-      {
-        label: `@platformatic/kafka ${tools.packageVersion('@platformatic/kafka')}`,
-        driver: 'platformatic',
-        settings,
-      },
-      {
-        label: `@platformatic/kafka ${tools.packageVersion('@platformatic/kafka')}, groupProtocol 'consumer'`,
-        driver: 'platformatic',
-        settings: { ...settings, groupProtocol: 'consumer' },
       },
     ],
     look,

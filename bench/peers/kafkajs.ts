@@ -1,6 +1,6 @@
 /** Kafka through kafkajs. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { batchRecords, HEARTBEAT_MS, IN_SYNC_MIN, type KafkaSettings, REPLICAS, SAVE_MS } from './kafka.ts';
+import { batchRecords, IN_SYNC_MIN, type KafkaSettings, REPLICAS } from './kafka.ts';
 import { inLanes } from './pace.ts';
 import type { Driver, Throughput } from './peer.ts';
 import type { PeersDir } from './peers-dir.ts';
@@ -15,7 +15,6 @@ const CREATE_RETRY_MS = 300;
 // The types of the library that are used here.
 interface Message {
   readonly value: Buffer;
-  readonly partition?: number;
 }
 interface Producer {
   connect(): Promise<void>;
@@ -33,12 +32,7 @@ interface Consumer {
   disconnect(): Promise<void>;
   subscribe(request: { topics: readonly string[]; fromBeginning: boolean }): Promise<void>;
   seek(request: { topic: string; partition: number; offset: string }): void;
-  run(request: {
-    autoCommit?: boolean;
-    autoCommitInterval?: number;
-    eachBatch?(payload: { batch: Batch }): Promise<void>;
-    eachMessage?(payload: { readonly partition: number }): Promise<void>;
-  }): Promise<void>;
+  run(request: { autoCommit?: boolean; eachBatch?(payload: { batch: Batch }): Promise<void> }): Promise<void>;
 }
 interface Admin {
   connect(): Promise<void>;
@@ -74,15 +68,13 @@ export async function openKafkajs({ brokers }: KafkaSettings, tools: PeersDir): 
   const admin = kafka.admin();
   await admin.connect();
   let groups = 0;
-  /** The producer that appendToEach() uses. */
-  let eachProducer: Promise<Producer> | undefined;
   const openProducer = async (): Promise<Producer> => {
     const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner });
     await producer.connect();
     return producer;
   };
   return {
-    createTopic: (topic, partitions = 1) => createTopic(admin, topic, partitions),
+    createTopic: (topic) => createTopic(admin, topic),
     deleteTopic: (topic) => admin.deleteTopics({ topics: [topic] }),
     async sender(topic) {
       const producer = await openProducer();
@@ -121,32 +113,13 @@ export async function openKafkajs({ brokers }: KafkaSettings, tools: PeersDir): 
       const leader = topics[0]?.partitions[0]?.leader ?? -1;
       return leader < 1 ? undefined : leader - 1;
     },
-    async appendToEach(topic, partitions) {
-      eachProducer ??= openProducer();
-      const value = Buffer.alloc(1);
-      const messages = Array.from({ length: partitions }, (_, partition) => ({ value, partition }));
-      await (await eachProducer).send({ topic, acks: -1, messages });
-    },
-    async joinGroup({ topic, group, sessionMs }, onRecord) {
-      const consumer = kafka.consumer({
-        groupId: group,
-        sessionTimeout: sessionMs,
-        heartbeatInterval: HEARTBEAT_MS,
-        // Heartbeats wait for the response of a fetch.
-        maxWaitTimeInMs: HEARTBEAT_MS,
-      });
-      await consumer.connect();
-      await consumer.subscribe({ topics: [topic], fromBeginning: true });
-      const eachMessage = async ({ partition }: { readonly partition: number }): Promise<void> => onRecord(partition);
-      await consumer.run({ autoCommitInterval: SAVE_MS, eachMessage });
-    },
     close: () => admin.disconnect(),
   };
 }
 
-async function createTopic(admin: Admin, topic: string, partitions: number): Promise<void> {
+async function createTopic(admin: Admin, topic: string): Promise<void> {
   const config = [{ name: 'min.insync.replicas', value: String(IN_SYNC_MIN) }];
-  const topics = [{ topic, numPartitions: partitions, replicationFactor: REPLICAS, configEntries: config }];
+  const topics = [{ topic, numPartitions: 1, replicationFactor: REPLICAS, configEntries: config }];
   for (let attempt = 1; ; attempt++) {
     try {
       await admin.createTopics({ waitForLeaders: true, topics });

@@ -1,4 +1,4 @@
-/** logdrive as one of the compared systems: a cluster, used with its client library and over HTTP. */
+/** logdrive as one of the compared systems: a cluster, used with its client library. */
 import { randomUUID } from 'node:crypto';
 import { type Client, connect, type Worker } from '../../src/client/index.ts';
 import { deadLettersOf, stepsTopicOf } from '../../src/protocol/index.ts';
@@ -38,7 +38,6 @@ export async function startLogdrive(context: BenchContext, dir: string, nodes: n
   return {
     label: `logdrive, ${durabilityOf(nodes, context.machine.fileSystem)}`,
     clients,
-    groupClients: clients,
     look: () => Promise.all(cluster.nodes.map(async (node) => ({ name: node.id, sample: await node.sample() }))),
     // A smaller cluster has no majority without its leader.
     ...(nodes >= 3 && { killNode: (at: number) => cluster.nodes[at]!.kill() }),
@@ -66,8 +65,8 @@ export async function openLogdrive(settings: LogdriveSettings): Promise<Driver> 
     return undefined;
   };
   return {
-    async createTopic(topic, partitions = 1) {
-      await client.admin.createTopic({ name: topic, partitions, replicas: servers.length });
+    async createTopic(topic) {
+      await client.admin.createTopic({ name: topic, replicas: servers.length });
     },
     deleteTopic: (topic) => client.admin.deleteTopic(topic),
     async sender(topic) {
@@ -89,27 +88,7 @@ export async function openLogdrive(settings: LogdriveSettings): Promise<Driver> 
         client.admin.createTopic({ name: `${name}-${n}`, replicas: servers.length }),
       ),
     spread: (name, partitions, load) => spreadAll(client, name, partitions, load),
-    async httpRequest(topic, value) {
-      const at = await leader(topic);
-      return {
-        url: `${addresses[at ?? 0]}/v1/topics/${topic}/records`,
-        body: Buffer.from(value),
-        headers: { 'content-type': 'application/octet-stream' },
-      };
-    },
     leader,
-    appendToEach(topic, partitions) {
-      const appending = client.topic(topic);
-      const value = new Uint8Array(1);
-      return Promise.all(Array.from({ length: partitions }, (_, partition) => appending.append({ value, partition })));
-    },
-    async joinGroup({ topic, group, sessionMs }, onRecord) {
-      const subscription = client.topic(topic).subscribe({ group, sessionMs });
-      void (async () => {
-        for await (const { partition } of subscription) onRecord(partition);
-      })();
-      await subscription.started();
-    },
     async close() {
       await closeAll(senders);
       await client.close();

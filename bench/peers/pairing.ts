@@ -56,7 +56,8 @@ export class Pairing {
     this.#theirs = theirs;
   }
 
-  static async open(context: BenchContext, tools: PeersDir, ours: RunningPeer, theirs: RunningPeer): Promise<Pairing> {
+  /** @param theirs Undefined: logdrive is measured alone. */
+  static async open(context: BenchContext, tools: PeersDir, ours: RunningPeer, theirs?: RunningPeer): Promise<Pairing> {
     // Each client runs in its own process, with its own warm-up and garbage collection.
     const enter = async (system: RunningPeer, spec: ClientSpec, id: string): Promise<Contestant> => {
       const process = new ClientProcess(context.cleanup, `${spec.driver} (${spec.label})`);
@@ -66,6 +67,7 @@ export class Pairing {
     };
     const us = await enter(ours, ours.clients[0]!, 'us');
     const them: Contestant[] = [];
+    if (theirs === undefined) return new Pairing(context, us, them);
     for (const [at, spec] of theirs.clients.entries()) them.push(await enter(theirs, spec, `them${at}`));
     return new Pairing(context, us, them);
   }
@@ -78,10 +80,10 @@ export class Pairing {
     }
     const after = await this.#look();
     this.processes = after.map(({ name, sample }, at) => useOf(name, before[at]!.sample, sample));
-    this.peakBytes = { ours: await peakOf(this.#ours), theirs: await peakOf(this.#theirs[0]!) };
-    const opponent = this.#theirs.find(canFailOver);
-    if (opponent === undefined || !canFailOver(this.#ours) || partitions > 0 || !loads.includes('failover')) return;
-    for (const contestant of [this.#ours, opponent]) {
+    this.peakBytes = { ours: await peakOf(this.#ours), theirs: await peakOf(this.#theirs[0]) };
+    const opponents = this.#theirs.filter(canFailOver).slice(0, 1);
+    if (this.#lacks(opponents) || !canFailOver(this.#ours) || partitions > 0 || !loads.includes('failover')) return;
+    for (const contestant of [this.#ours, ...opponents]) {
       await this.#attempt(contestant, { name: 'failover' }, async () => {
         await this.#failovers(contestant, kills);
         return {};
@@ -113,7 +115,7 @@ export class Pairing {
 
   async #rounds(work: Work, { seconds, repeats, connections, warm, warmUps }: PairingOptions): Promise<void> {
     const opponents = this.#theirs.filter(({ offer }) => work.offers(offer));
-    if (opponents.length === 0) return;
+    if (this.#lacks(opponents)) return;
     const sides = [this.#ours, ...opponents];
     for (const side of sides) {
       const cold = await this.#attempt(side, work, async () => (await work.warm?.(side, warm)) ?? {});
@@ -122,22 +124,28 @@ export class Pairing {
     }
     const hasFailed = ({ failed }: Contestant): boolean => failed.has(work.name);
     for (const { side, repeat, isCounted } of turns(sides, repeats, warmUps)) {
-      if (hasFailed(side) || opponents.every(hasFailed)) continue;
+      if (hasFailed(side) || this.#lacks(opponents.filter((each) => !hasFailed(each)))) continue;
       const numbers = await this.#attempt(side, work, () => work.measure(side, { repeat, seconds, connections }));
       if (isCounted) keep(side, numbers);
     }
   }
 
+  /** Whether a load is pointless, because the other system has no client for it. */
+  #lacks(opponents: readonly Contestant[]): boolean {
+    return this.#theirs.length > 0 && opponents.length === 0;
+  }
+
   async #look(): Promise<readonly NamedSample[]> {
     const contestants = [this.#ours, ...this.#theirs];
     const ours = (await this.#ours.system.look()).map((each) => ({ ...each, name: `logdrive ${each.name}` }));
-    const theirs = await this.#theirs[0]!.system.look();
+    const theirs = (await this.#theirs[0]?.system.look()) ?? [];
     return [...ours, ...theirs, ...(await Promise.all(contestants.map(({ process }) => process.look())))];
   }
 
   /** logdrive is measured again with each system, so its figures contain the name of the system. */
   #beside(system: RunningPeer): string {
-    return system === this.#ours.system ? `, beside ${this.#theirs[0]!.system.label}` : '';
+    const [other] = this.#theirs;
+    return system === this.#ours.system && other !== undefined ? `, beside ${other.system.label}` : '';
   }
 
   async #attempt(contestant: Contestant, work: Pick<Work, 'name'>, measure: () => Promise<Numbers>): Promise<Numbers> {
@@ -188,8 +196,9 @@ function worksFor(partitions: number): readonly Work[] {
   return [...few, spreadOver('partitions', partitions)];
 }
 
-async function peakOf({ system }: Contestant): Promise<number> {
-  return (await system.look()).reduce((sum, { sample }) => sum + sample.rssBytesPeak, 0);
+async function peakOf(contestant: Contestant | undefined): Promise<number> {
+  const servers = (await contestant?.system.look()) ?? [];
+  return servers.reduce((sum, { sample }) => sum + sample.rssBytesPeak, 0);
 }
 
 function canFailOver({ system, offer }: Contestant): boolean {

@@ -16,20 +16,12 @@ export interface Sender {
   close(): Promise<void>;
 }
 
-/** An HTTP request that stores one record, for autocannon. */
-export interface HttpRequest {
-  readonly url: string;
-  readonly body: string | Buffer;
-  readonly headers: Readonly<Record<string, string>>;
-}
-
 /**
  * A client library that is connected to a running system. Methods that the library does not support are missing and not
  * measured.
  */
 export interface Driver {
-  /** @param partitions Default 1. */
-  createTopic(topic: string, partitions?: number): Promise<void>;
+  createTopic(topic: string): Promise<void>;
   /** Frees disk space, if the system supports that. */
   deleteTopic?(topic: string): Promise<void>;
   sender?(topic: string): Promise<Sender>;
@@ -37,12 +29,6 @@ export interface Driver {
   produce?(topic: string, load: ProduceLoad): Promise<Throughput>;
   /** Reads a topic once from its start. @throws if records are missing. */
   consume?(topic: string, records: number): Promise<Throughput>;
-  /** True if reading removes the records, so that a topic cannot be read twice. */
-  readonly consumesOnce?: true;
-  /** The system is normally used over HTTP, so autocannon also measures its single connections. */
-  readonly singlesOverHttp?: true;
-  /** Stores one record per request. */
-  httpRequest?(topic: string, value: Uint8Array): Promise<HttpRequest>;
   /** Index of the node that leads the topic; undefined while there is no leader. */
   leader?(topic: string): Promise<number | undefined>;
   /** Appends for the given time, while workers of the same process settle each record. Resolves with the last one. */
@@ -55,10 +41,6 @@ export interface Driver {
   createPartitions?(name: string, partitions: number): Promise<void>;
   /** Keeps one record in flight on each of these partitions for the given time. */
   spread?(name: string, partitions: number, load: ProduceLoad): Promise<Throughput>;
-  /** Appends a small record to each partition. */
-  appendToEach?(topic: string, partitions: number): Promise<unknown>;
-  /** Reads as a consumer in a group until the process ends. Resolves when the library has joined. */
-  joinGroup?(membership: GroupMembership, onRecord: (partition: number) => void): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -94,12 +76,6 @@ export interface JobQueue {
   remove(): Promise<void>;
 }
 
-export interface GroupMembership {
-  readonly topic: string;
-  readonly group: string;
-  readonly sessionMs: number;
-}
-
 export interface ProduceLoad {
   readonly values: readonly Uint8Array[];
   readonly seconds: number;
@@ -112,25 +88,11 @@ export interface Throughput {
 
 /** The methods of an opened driver. */
 export type Offer = Partial<
-  Record<
-    | 'sender'
-    | 'produce'
-    | 'consume'
-    | 'httpRequest'
-    | 'leader'
-    | 'singlesOverHttp'
-    | 'work'
-    | 'spread'
-    | 'openQueue'
-    | 'consumesOnce'
-    | 'polls',
-    true
-  >
+  Record<'sender' | 'produce' | 'consume' | 'leader' | 'work' | 'spread' | 'openQueue' | 'polls', true>
 >;
 
 /** Name of the driver, for the client process. */
-export type DriverName =
-  'logdrive' | 'nats' | 'etcd' | 'kafkajs' | 'platformatic' | 'redis' | 'bullmq' | 'pg-boss' | 'amqplib';
+export type DriverName = 'logdrive' | 'nats' | 'kafkajs' | 'platformatic' | 'redis' | 'bullmq' | 'pg-boss';
 
 export interface ClientSpec {
   /** Library and version, such as 'kafkajs 2.2.4'. */
@@ -150,7 +112,6 @@ export type RatioName =
   | 'one in flight p99'
   | 'one in flight p50, cold'
   | 'singles'
-  | 'HTTP POST'
   | 'work'
   | 'failover gap'
   | JobRatioName
@@ -179,8 +140,6 @@ export interface RunningPeer {
   /** Version, replicas and durability of an acknowledgement: 'NATS JetStream 2.15.2, R3, ...'. */
   readonly label: string;
   readonly clients: readonly ClientSpec[];
-  /** Client libraries with consumer groups. The first one also creates topics with partitions, and appends to them. */
-  readonly groupClients?: readonly ClientSpec[];
   /** Resources used by the servers. */
   look(): Promise<readonly NamedSample[]>;
   /** Kills a node with SIGKILL; undefined if the system has no failover. */

@@ -1,6 +1,6 @@
 /** Kafka through @platformatic/kafka. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { batchRecords, HEARTBEAT_MS, IN_SYNC_MIN, type KafkaSettings, REPLICAS, SAVE_MS } from './kafka.ts';
+import { batchRecords, IN_SYNC_MIN, type KafkaSettings, REPLICAS } from './kafka.ts';
 import { inLanes, timed } from './pace.ts';
 import type { Driver } from './peer.ts';
 import type { PeersDir } from './peers-dir.ts';
@@ -21,7 +21,7 @@ interface Producer extends Closable {
   }): Promise<unknown>;
 }
 interface Consumer extends Closable {
-  consume(request: object): Promise<AsyncIterable<{ readonly partition: number }> & Closable>;
+  consume(request: object): Promise<AsyncIterable<unknown> & Closable>;
 }
 interface Admin extends Closable {
   createTopics(request: object): Promise<unknown>;
@@ -39,13 +39,7 @@ interface Library {
   readonly Consumer: new (options: object) => Consumer;
 }
 
-export interface PlatformaticSettings extends KafkaSettings {
-  /** Default: 'classic'. */
-  readonly groupProtocol?: 'classic' | 'consumer';
-}
-
-export async function openPlatformatic(settings: PlatformaticSettings, tools: PeersDir): Promise<Driver> {
-  const { brokers, groupProtocol = 'classic' } = settings;
+export async function openPlatformatic({ brokers }: KafkaSettings, tools: PeersDir): Promise<Driver> {
   const { Admin, Producer, Consumer } = await tools.load<Library>('@platformatic/kafka');
   // Short retry delays without a limit, so that a failover shows the time of the brokers.
   const common = { clientId: 'bench', bootstrapBrokers: [...brokers], retries: 500, retryDelay: 50 };
@@ -131,21 +125,6 @@ export async function openPlatformatic(settings: PlatformaticSettings, tools: Pe
       const { topics } = await admin.metadata({ topics: [topic], forceUpdate: true });
       const leader = topics.get(topic)?.partitions[0]?.leader ?? -1;
       return leader < 1 ? undefined : leader - 1;
-    },
-    async joinGroup({ topic, group, sessionMs }, onRecord) {
-      const consumer = new Consumer({
-        ...common,
-        groupId: group,
-        groupProtocol,
-        // With the other protocol the brokers set both.
-        ...(groupProtocol === 'classic' && { sessionTimeout: sessionMs, heartbeatInterval: HEARTBEAT_MS }),
-        maxWaitTime: HEARTBEAT_MS,
-        autocommit: SAVE_MS,
-      });
-      const stream = await consumer.consume({ topics: [topic], mode: 'committed', fallbackMode: 'earliest' });
-      void (async () => {
-        for await (const { partition } of stream) onRecord(partition);
-      })();
     },
     close: () => admin.close(),
   };

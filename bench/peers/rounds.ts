@@ -6,7 +6,6 @@ import type { ClientSpec, Offer, PartitionsName, RatioName, RunningPeer } from '
 
 const SMALL_BYTES = 100;
 const LARGE_BYTES = 1_024;
-const HTTP_CONNECTIONS = 100;
 export const WARM_UP_MS_MAX = 300_000;
 /** A pause after a load on many partitions, so that the delayed writes of one system do not slow the next. */
 const SETTLE_MS = 700;
@@ -21,7 +20,6 @@ const SPECS: Readonly<Record<RatioName, Spec>> = {
   'one in flight p99': { unit: 'ms', better: 'lower' },
   'one in flight p50, cold': { unit: 'ms', better: 'lower' },
   singles: { unit: 'records/s', better: 'higher' },
-  'HTTP POST': { unit: 'requests/s', better: 'higher' },
   work: { unit: 'records/s', better: 'higher' },
   'failover gap': { unit: 'ms', better: 'lower' },
   '50 awaiting callers, 50 handlers': { unit: 'jobs/s', better: 'higher' },
@@ -50,7 +48,7 @@ export interface Contestant {
   readonly samples: Map<RatioName, number[]>;
   /** Kinds of work that have failed and are skipped. */
   readonly failed: Set<string>;
-  /** The number of records in the topic of the load `reading`, while that topic exists. */
+  /** The number of records in the topic of the load `reading`, once that topic exists. */
   backlog?: number | undefined;
 }
 
@@ -105,17 +103,13 @@ export const WORKS: readonly Work[] = [
     name: 'reading',
     offers: ({ produce, consume }) => produce === true && consume === true,
     async measure(contestant, { seconds }) {
-      const { process, offer, id } = contestant;
+      const { process, id } = contestant;
       const topic = `reading-${id}`;
       if (contestant.backlog === undefined) {
         await process.call('createTopic', { topic });
         contestant.backlog = (await process.call('produce', { topic, size: SMALL_BYTES, seconds })).records;
       }
       const read = await process.call('consume', { topic, records: contestant.backlog, seconds });
-      if (offer.consumesOnce === true) {
-        await process.call('deleteTopic', { topic });
-        contestant.backlog = undefined;
-      }
       return { 'consume 100 B': read.records / read.seconds };
     },
   },
@@ -132,24 +126,17 @@ export const WORKS: readonly Work[] = [
   },
   {
     name: 'singles',
-    offers: ({ sender, singlesOverHttp }) => sender === true || singlesOverHttp === true,
-    async measure({ process, offer, id }, { repeat, seconds, connections }) {
+    offers: ({ sender }) => sender === true,
+    async measure({ process, id }, { repeat, seconds, connections }) {
       const topic = `singles-${id}-${repeat}`;
       await process.call('createTopic', { topic });
-      const way = offer.singlesOverHttp === true ? 'http' : 'singles';
-      const { records, seconds: took } = await process.call(way, { topic, size: SMALL_BYTES, seconds, connections });
+      const { records, seconds: took } = await process.call('singles', {
+        topic,
+        size: SMALL_BYTES,
+        seconds,
+        connections,
+      });
       return { singles: records / took };
-    },
-  },
-  {
-    name: 'http',
-    offers: ({ httpRequest }) => httpRequest === true,
-    async measure({ process, id }, { repeat, seconds }) {
-      const topic = `http-${id}-${repeat}`;
-      await process.call('createTopic', { topic });
-      const load = { topic, size: SMALL_BYTES, seconds, connections: HTTP_CONNECTIONS };
-      const { records, seconds: took } = await process.call('http', load);
-      return { 'HTTP POST': records / took };
     },
   },
   {

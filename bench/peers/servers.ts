@@ -39,18 +39,9 @@ export async function startServers(
 }
 
 /** Returns the first version number in the output of a program. */
-export async function versionOf(
-  context: BenchContext,
-  program: string,
-  { args = ['--version'], env = {} }: { args?: readonly string[]; env?: Readonly<Record<string, string>> } = {},
-): Promise<string> {
-  const asked = new ProcessGroup(context.cleanup, {
-    name: `${program} ${args}`,
-    program,
-    args,
-    cwd: context.dir,
-    env,
-  });
+export async function versionOf(context: BenchContext, program: string): Promise<string> {
+  const name = `${program} --version`;
+  const asked = new ProcessGroup(context.cleanup, { name, program, args: ['--version'], cwd: context.dir });
   const output = await asked.output();
   const version = /\d+\.\d+(\.\d+)?/.exec(output)?.[0];
   if (version === undefined) throw new Error(`${asked.name} printed no version: ${output}`);

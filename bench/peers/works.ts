@@ -1,6 +1,5 @@
 /** The kinds of work, which are the same for every driver. They run in the client process and use its clock. */
 import { setTimeout as delay } from 'node:timers/promises';
-import autocannon from 'autocannon';
 import { makeValues } from '../payload.ts';
 import { type Distribution, distributionOf } from '../statistics.ts';
 import { type ColdFigures, warmUp } from '../warm-up.ts';
@@ -42,12 +41,6 @@ export async function createPartitions(
   await need(driver.createPartitions, 'createPartitions').call(driver, topic, partitions);
 }
 
-export interface BeatOptions {
-  readonly topic: string;
-  readonly partitions: number;
-  readonly pauseMs: number;
-}
-
 /** Reads the topic repeatedly until the time is over, at least once. */
 export async function consume(
   driver: Driver,
@@ -59,7 +52,7 @@ export async function consume(
     const pass = await read.call(driver, topic, records);
     total.records += pass.records;
     total.seconds += pass.seconds;
-  } while (total.seconds < seconds && driver.consumesOnce !== true);
+  } while (total.seconds < seconds);
   return total;
 }
 
@@ -105,23 +98,6 @@ async function oneByOne(sender: Sender, value: Uint8Array, untilMs: number): Pro
     nowMs = doneMs;
   }
   return samples;
-}
-
-/** Keeps one request in flight on each connection. */
-export async function http(
-  driver: Driver,
-  { topic, size, seconds, connections }: TopicLoad & { readonly connections: number },
-): Promise<Throughput> {
-  const [value] = makeValues(1, size);
-  const request = await need(driver.httpRequest, 'httpRequest').call(driver, topic, value!);
-  const { url, body, headers } = request;
-  const result = await autocannon({ url, body, headers, method: 'POST', connections, duration: seconds });
-  if (result.errors > 0 || result.non2xx > 0) {
-    throw new Error(
-      `${url}: ${result.non2xx} responses other than 2xx, ${result.errors} errors, ${result['2xx']} good`,
-    );
-  }
-  return { records: result['2xx'], seconds: result.duration };
 }
 
 /** Keeps records in flight during a failover and repeats failed ones, until it is stopped. */
@@ -184,31 +160,6 @@ export class SteadyLoad {
         this.#lastFailure = error;
         await delay(RETRY_MS);
       }
-    }
-  }
-}
-
-/** Appends a record to each partition, again and again with a pause, until it is stopped. */
-export class Beat {
-  readonly #loop: Promise<void>;
-  #isStopping = false;
-
-  constructor(driver: Driver, { topic, partitions, pauseMs }: BeatOptions) {
-    const append = need(driver.appendToEach, 'appendToEach').bind(driver, topic, partitions);
-    this.#loop = this.#run(append, pauseMs);
-    // stop() throws the error; until then it must not end the process.
-    this.#loop.catch(() => undefined);
-  }
-
-  async stop(): Promise<void> {
-    this.#isStopping = true;
-    await this.#loop;
-  }
-
-  async #run(append: () => Promise<unknown>, pauseMs: number): Promise<void> {
-    while (!this.#isStopping) {
-      await append();
-      await delay(pauseMs);
     }
   }
 }

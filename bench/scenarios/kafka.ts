@@ -44,18 +44,20 @@ export const kafka: Scenario = defineScenario({
     warmups: { default: 5, least: 0, description: 'rounds of each load that are not counted' },
     'warm-kafka': { default: 0, least: 0, description: 'seconds for which Kafka alone runs the loads first' },
     repeats: { default: 5, least: 1, description: 'rounds that are counted' },
+    compare: { default: 1, least: 0, description: '0: run the loads on logdrive alone' },
   },
   texts: {
     'peers-dir': PEER_TEXTS['peers-dir'],
     loads: { default: LOAD_NAMES, description: 'the loads to run, separated by commas', check: checkLoads },
     'fetch-codecs': { default: FETCH_CODECS, description: "logdrive's kafka.fetchCodecs, or `default`" },
   },
-  async run(context, { seconds, warmups, repeats, 'warm-kafka': warmSeconds }, texts) {
+  async run(context, { seconds, warmups, repeats, compare, 'warm-kafka': warmSeconds }, texts) {
     const names = texts.loads!.split(',');
-    const needsKafka = names.some((name) => !LOADS[name]!.comparesPorts);
+    const needsKafka = compare > 0 && names.some((name) => !LOADS[name]!.comparesPorts);
+    const needsJars = needsKafka || names.some((name) => LOADS[name]!.client === 'java');
     const tools = new PeersDir(resolve(texts['peers-dir']!));
     const durability = durabilityOf(NODES, context.machine.fileSystem);
-    const missing = [...missingLibrdkafka(), ...(needsKafka ? await kafkaPeer.missing(tools) : [])];
+    const missing = [...missingLibrdkafka(), ...(needsJars ? await kafkaPeer.missing(tools) : [])];
     if (missing.length > 0) return { durability, figures: [], notes: [`Skipped; missing: ${missing.join('; ')}.`] };
 
     const eventsPath = join(context.dir, 'events.tsv');
@@ -138,8 +140,9 @@ function figuresOf({ sides }: Comparison): Figure[] {
 }
 
 function ratiosOf({ peer, client, sides: [ours, theirs] }: Comparison): Ratio[] {
+  if (theirs === undefined) return [];
   return ours!.rounds[0]!.map(([spec], at) =>
-    ratioOf({ peer, client, spec, logdrive: valuesOf(ours!, at), theirs: valuesOf(theirs!, at) }),
+    ratioOf({ peer, client, spec, logdrive: valuesOf(ours!, at), theirs: valuesOf(theirs, at) }),
   );
 }
 

@@ -12,7 +12,6 @@ import { RoundTrips } from '../round-trips.ts';
 import { type BenchContext, defineScenario, nameOfRepeat, type Scenario } from '../scenario.ts';
 import { distributionOf } from '../statistics.ts';
 import { warmUp } from '../warm-up.ts';
-import { startQueue } from './job-start.ts';
 
 const NODES = 3;
 const PARTITIONS = 3;
@@ -38,7 +37,7 @@ export const mixed: Scenario = defineScenario({
     const client = await connectTo(context, cluster);
     const loads: readonly Load[] = [
       { name: 'record to a consumer of a group', trips: await startGroup(context, cluster, client) },
-      { name: 'job to its handler', trips: await startQueue(cluster, client, SIZES) },
+      { name: 'job to its handler', trips: await startQueue(cluster, client) },
       { name: 'record to the reader of its stream', trips: await startStreams(cluster, client) },
       { name: 'HTTP POST until its response', trips: await startHttp(cluster) },
     ];
@@ -141,4 +140,14 @@ async function post(url: string, body: Uint8Array<ArrayBuffer>): Promise<void> {
     if (!retriable || attempt === POST_ATTEMPTS_MAX) throw new Error(`a POST returned ${response.status}: ${answer}`);
     await delay(retryAfterMs);
   }
+}
+
+async function startQueue(cluster: BenchCluster, client: Client): Promise<RoundTrips> {
+  await cluster.createTopic('jobs', PARTITIONS);
+  await client.admin.ensureQueue({ topic: 'jobs', name: 'work' });
+  const topic = client.topic('jobs');
+  const producer = topic.producer();
+  const jobs = new RoundTrips(SIZES, (value) => producer.send({ value }));
+  topic.queue('work').work(({ value }) => jobs.received(value), { concurrency: 10 });
+  return jobs;
 }

@@ -4,18 +4,28 @@ import { join } from 'node:path';
 import { durabilityOf } from '../bench-cluster.ts';
 import { Cleanup } from '../cleanup.ts';
 import { eventLines } from '../kafka/events.ts';
+import { CLUSTER_PATHS } from '../paths/cluster.ts';
+import { CONSUMER_PATHS } from '../paths/consumers.ts';
 import { HTTP_PATHS } from '../paths/http.ts';
+import { JOB_PATHS } from '../paths/jobs.ts';
 import type { Cost, Path, PathContext } from '../paths/path.ts';
 import { PROGRAM_PATHS } from '../paths/programs.ts';
 import { READ_PATHS } from '../paths/reads.ts';
 import { type Figure, figureOf } from '../result.ts';
 import { defineScenario, nameOfRepeat, type Scenario } from '../scenario.ts';
 
-const PATHS: readonly Path[] = [...HTTP_PATHS, ...READ_PATHS, ...PROGRAM_PATHS];
+const PATHS: readonly Path[] = [
+  ...HTTP_PATHS,
+  ...READ_PATHS,
+  ...CONSUMER_PATHS,
+  ...JOB_PATHS,
+  ...PROGRAM_PATHS,
+  ...CLUSTER_PATHS,
+];
 
 export const paths: Scenario = defineScenario({
   name: 'paths',
-  description: 'Time and CPU time of HTTP pages, commands, imports, backups, lists and the Python client.',
+  description: 'Time and CPU time of the calls and commands that the other scenarios leave out.',
   options: {
     scale: { default: 1, least: 0.001, description: 'factor for the amount of work; at most 50,000 distinct events' },
     link: { default: 20, least: 1, description: 'round trip to the node of backups, restores and Python, in ms' },
@@ -52,7 +62,7 @@ export const paths: Scenario = defineScenario({
       figures,
       notes: [
         'The CPU time is that of the nodes and their caller together. Commands and imports include the start of Node.js.',
-        'Only the small reads have three nodes.',
+        'The small reads, dev-start and balancing have several nodes. The other paths have one.',
       ],
     };
   },

@@ -24,7 +24,7 @@ const NOTES = [
 
 export const peers: Scenario = defineScenario({
   name: 'peers',
-  description: 'BullMQ, pg-boss, Kafka, NATS, etcd, Redis and RabbitMQ: the same work in the same run, as ratios.',
+  description: 'BullMQ, pg-boss, Kafka, NATS and Redis: the same work in the same run, as ratios.',
   options: {
     seconds: { default: 1.5, least: 0.1, description: 'duration of each measurement in seconds' },
     repeats: { default: 3, least: 1, description: 'pairs of measurements' },
@@ -33,6 +33,7 @@ export const peers: Scenario = defineScenario({
     connections: { default: 200, least: 1, description: 'number of connections with one record in flight each' },
     kills: { default: 2, least: 0, description: 'number of killed leaders on each side' },
     warm: { default: WARM_UP_OPERATIONS, least: 1, description: 'jobs in the warm-up of each job load' },
+    compare: { default: 1, least: 0, description: '0: run the loads on logdrive alone' },
     partitions: {
       default: 0,
       least: 0,
@@ -56,6 +57,12 @@ export const peers: Scenario = defineScenario({
       loads: chosenLoads(texts.loads!),
       client: texts.client!,
     };
+    const durability = durabilityOf(options.nodes, context.machine.fileSystem);
+    if (options.compare === 0) {
+      const alone = await Pairing.open(context, tools, await startLogdrive(context, context.dir, options.nodes));
+      await alone.run(choice);
+      return { durability, figures: alone.figures(), processes: alone.processes };
+    }
     const figures: Figure[] = [];
     const ratios: Ratio[] = [];
     const processes: ProcessUse[] = [];
@@ -83,7 +90,7 @@ export const peers: Scenario = defineScenario({
       }
     }
     return {
-      durability: `as each figure says; logdrive: ${durabilityOf(options.nodes, context.machine.fileSystem)}`,
+      durability: `as each figure says; logdrive: ${durability}`,
       figures,
       ratios,
       processes,

@@ -2,10 +2,8 @@
  * Readers that follow one stream each, on many connections, as browsers and devices do. Records are appended at a fixed
  * rate, each to the next stream; latencies are measured from the planned time of a record.
  */
-import { setTimeout as delay } from 'node:timers/promises';
 import type { Client } from '../../src/client/index.ts';
 import type { BenchCluster } from '../bench-cluster.ts';
-import type { BenchNode } from '../bench-node.ts';
 import { connectTo } from '../load.ts';
 import type { BenchContext } from '../scenario.ts';
 import { Schedule } from '../schedule.ts';
@@ -23,9 +21,6 @@ export interface FollowersLoad {
   readonly perSecond: number;
   nameOf(stream: number): string;
 }
-
-/** Readers have caught up once no record takes longer than this. */
-const CAUGHT_UP_MS = 1_000;
 
 export class Followers {
   readonly #load: FollowersLoad;
@@ -86,22 +81,6 @@ export class Followers {
     const [ackedMs] = await Promise.all([sent, delivered]);
     await producer.close();
     return { ackedMs: ackedMs.subarray(skipped), deliveredMs: this.#deliveredMs.subarray(skipped) };
-  }
-
-  /**
-   * Keeps up the load for `seconds` after a pause of one node.
-   * @returns ms from the end of the pause until the last late record was delivered.
-   */
-  async catchUp(node: BenchNode, pauseMs: number, seconds: number): Promise<number> {
-    const paused = delay(WARM_UP_SECONDS * 1_000).then(async () => {
-      await node.pause(pauseMs);
-      return performance.now();
-    });
-    const [resumedMs] = await Promise.all([paused, this.run(Math.ceil(pauseMs / 1_000) + seconds)]);
-    return this.#deliveredMs.reduce(
-      (latest, ms, n) => (ms > CAUGHT_UP_MS ? Math.max(latest, this.#schedule.dueMs(n) + ms - resumedMs) : latest),
-      0,
-    );
   }
 
   async #follow(client: Client, stream: number, opened: () => void): Promise<void> {

@@ -49,12 +49,12 @@ describe('a system that is not installed', () => {
     const numbers = { seconds: 1, repeats: 1, connections: 1, kills: 0, partitions: 0, nodes: 3 };
     const measured = await peers.run(context, numbers, {
       'peers-dir': join(dir, 'none'),
-      only: 'nats,etcd',
+      only: 'nats,nats-always',
       loads: 'all',
     });
     expect(lines).toEqual([
       expect.stringMatching(/^nats is skipped.*none\/bin\/nats-server.*@nats-io\/jetstream.*peers-install/),
-      expect.stringMatching(/^etcd is skipped.*none\/bin\/etcd \(npm run bench -- peers-install\)/),
+      expect.stringMatching(/^nats-always is skipped.*none\/bin\/nats-server \(npm run bench -- peers-install\)/),
     ]);
     expect(measured).toMatchObject({ figures: [], ratios: [], durability: expect.stringContaining('fsync') });
     expect(measured.notes).toEqual(expect.arrayContaining(lines.map((line) => `${line}.`)));
@@ -80,7 +80,12 @@ describe('a system that fails', () => {
   async function brokenTools(): Promise<string> {
     const tools = new PeersDir(join(dir, 'peers'));
     await mkdir(join(tools.path, 'bin'), { recursive: true });
-    await writeFile(tools.program('etcd'), '#!/bin/sh\necho this is no etcd\nexit 7\n', { mode: 0o755 });
+    await writeFile(tools.program('nats-server'), '#!/bin/sh\necho this is no NATS\nexit 7\n', { mode: 0o755 });
+    for (const name of ['transport-node', 'jetstream']) {
+      const folder = join(tools.npmDir, 'node_modules/@nats-io', name);
+      await mkdir(folder, { recursive: true });
+      await writeFile(join(folder, 'package.json'), '{ "version": "3.0.0" }');
+    }
     return tools.path;
   }
 
@@ -90,10 +95,10 @@ describe('a system that fails', () => {
     const tools = await brokenTools();
     const measured = await peers.run(await contextOf(cleanup, lines), numbers, {
       'peers-dir': tools,
-      only: 'etcd',
+      only: 'nats',
       loads: 'all',
     });
-    expect(measured.notes).toContainEqual(expect.stringMatching(/^etcd FAILED: .*this is no etcd.*code 7/s));
+    expect(measured.notes).toContainEqual(expect.stringMatching(/^nats FAILED: .*this is no NATS.*code 7/s));
     const nodes = /nodes run with pids (.*)/.exec(lines.join('\n'))![1]!.split(', ').map(Number);
     expect(await Promise.all(nodes.map(isAlive))).toEqual([false, false, false]);
     expect(await readdir(dir)).toEqual(['peers']);
@@ -107,7 +112,7 @@ describe('a system that fails', () => {
     const log = (): void => void cleanup.run();
     const running = peers.run({ ...context, log }, numbers, {
       'peers-dir': await brokenTools(),
-      only: 'etcd',
+      only: 'nats',
       loads: 'all',
     });
     await expect(running).rejects.toThrow(/n\d could not be started|cannot start|ended/);
@@ -118,7 +123,7 @@ describe('a system that fails', () => {
 describe('--only', () => {
   test('selects all systems or the given ones, in a fixed order', () => {
     expect(chosenPeers('all')).toEqual(PEERS);
-    expect(chosenPeers('etcd, nats').map((peer) => peer.name)).toEqual(['nats', 'etcd']);
+    expect(chosenPeers('redis, nats').map((peer) => peer.name)).toEqual(['nats', 'redis']);
   });
 
   test('rejects unknown names and lists the known ones', () => {
@@ -294,15 +299,15 @@ describe('ratios', () => {
 
   test('are shown in a table with system and targets', () => {
     const slow: Ratio = { ...ratio, work: 'one in flight p50', unit: 'ms', better: 'lower', target: 1 };
-    const other: Ratio = { ...ratio, peer: 'etcd 3, R3, fsync on a majority', client: 'HTTP' };
+    const other: Ratio = { ...ratio, peer: 'Kafka 4, R3, not flushed', client: 'kafkajs' };
     const text = table(ratioTable([ratio, slow, other])).join('\n');
     expect(text).toMatchInlineSnapshot(`
-      "  logdrive / peer                        logdrive  peer       unit  ratio  least  most       target
+      "  logdrive / peer                     logdrive  peer       unit  ratio  least  most       target
         NATS 2, R3, not flushed; nats.js 3
-          singles                                  30.0  10.0  records/s   2.00   1.00  3.00   >= 1.3 met
-          one in flight p50                        30.0  10.0         ms   2.00   1.00  3.00  <= 1 MISSED
-        etcd 3, R3, fsync on a majority; HTTP
-          singles                                  30.0  10.0  records/s   2.00   1.00  3.00   >= 1.3 met"
+          singles                               30.0  10.0  records/s   2.00   1.00  3.00   >= 1.3 met
+          one in flight p50                     30.0  10.0         ms   2.00   1.00  3.00  <= 1 MISSED
+        Kafka 4, R3, not flushed; kafkajs
+          singles                               30.0  10.0  records/s   2.00   1.00  3.00   >= 1.3 met"
     `);
     expect(text.match(/NATS 2, R3, not flushed/g)).toHaveLength(1);
   });
@@ -322,9 +327,9 @@ describe('ratios', () => {
         options: {},
         diskLimit,
       },
-      ...{ durability: 'as each says', figures: [], ratios: [ratio], notes: ['etcd is skipped'] },
+      ...{ durability: 'as each says', figures: [], ratios: [ratio], notes: ['redis is skipped'] },
     });
     expect(text).toMatch(/NATS 2, R3, not flushed; nats.js 3\n\s+singles .* 2\.00 .*>= 1\.3 met/);
-    expect(text).toContain('note: etcd is skipped');
+    expect(text).toContain('note: redis is skipped');
   });
 });

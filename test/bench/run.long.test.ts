@@ -26,23 +26,23 @@ afterEach(async () => {
 
 describe('the runner', () => {
   test('prints and stores a result with machine, disk, options and durability', async () => {
-    const args = ['raft-core', '--json', '--entries', '100', '--repeats', '1', ...inDir(dir)];
+    const args = ['job-result', '--json', '--jobs', '2', '--repeats', '1', ...inDir(dir)];
     const { code, stdout, stderr } = await bench(args);
     expect({ code, stderr }).toMatchObject({ code: 0 });
     const result = checkResult(JSON.parse(stdout), 'stdout');
-    expect(result).toMatchObject({ scenario: 'raft-core', options: { entries: 100, burst: 8, repeats: 1 } });
+    expect(result).toMatchObject({ scenario: 'job-result', options: { jobs: 2, repeats: 1 } });
     expect(result.diskLimit.bytesPerSecond).toBeGreaterThan(0);
     expect(result.machine.node).toBe(process.version);
-    expect(JSON.parse(await readFile(join(dir, 'results/raft-core.json'), 'utf8'))).toEqual(result);
+    expect(JSON.parse(await readFile(join(dir, 'results/job-result.json'), 'utf8'))).toEqual(result);
     expect(await readdir(dir)).toEqual(['results']);
   });
 
   test.each([
     [['nothing'], /unknown bench nothing/],
-    [['raft-core', '--entries', 'many'], /--entries must be a number of at least 1, not many/],
-    [['raft-core', '--speed', '9'], /--speed/],
+    [['job-result', '--jobs', 'many'], /--jobs must be a number of at least 1, not many/],
+    [['job-result', '--speed', '9'], /--speed/],
     [['compare', 'one'], /compare requires two paths/],
-    [['peers', '--only', 'etcd,zookeeper'], /--only: unknown system "zookeeper"; known systems: nats, /],
+    [['peers', '--only', 'nats,zookeeper'], /--only: unknown system "zookeeper"; known systems: nats, /],
     [['peers', '--loads', 'append,nothing'], /--loads: unknown load "nothing"; known loads: append, /],
     [['peers-install', '--only', 'zookeeper'], /--only: unknown system "zookeeper"/],
   ])('rejects %j and prints the usage', async (args, reason) => {
@@ -116,16 +116,15 @@ describe('a cluster for benches', () => {
   });
 });
 
-test('a small run of `groups` measures every part and leaves no files', { timeout: 120_000 }, async () => {
-  const sizes = ['--consumers', '4', '--partitions', '9', '--session', '3', '--records', '5000', '--idle', '0'];
-  const { code, stdout, stderr } = await bench(['groups', '--json', '--repeats', '1', ...sizes, ...inDir(dir)]);
+test('`peers --compare 0` measures logdrive without any other system', { timeout: 120_000 }, async () => {
+  const sizes = ['--loads', 'batches,bulk', '--seconds', '0.1', '--repeats', '1', '--warm', '500', '--nodes', '1'];
+  const { code, stdout, stderr } = await bench(['peers', '--json', '--compare', '0', ...sizes, ...inDir(dir)]);
   expect({ code, stderr }).toMatchObject({ code: 0 });
   const { figures } = checkResult(JSON.parse(stdout), 'stdout');
-  const medianOf = (name: string): number => figures.find((figure) => figure.name === name)!.median;
-  // Its partitions do not wait for the end of its session.
-  expect(medianOf('one of 4 leaves')).toBeLessThan(3_000);
-  // A follower may not have counted the last ones yet.
-  expect(Math.round(medianOf('saving 100 positions: log entries'))).toBeGreaterThanOrEqual(1);
+  expect(figures.map(({ name }) => name.split(': logdrive')[0])).toEqual([
+    'produce 100 B',
+    'bulk: lists of 500, 500 handlers',
+  ]);
   expect(await readdir(dir)).toEqual(['results']);
 });
 
@@ -171,7 +170,7 @@ test('a small run of `paths` times every path and leaves no files', { timeout: 3
   const { code, stdout, stderr } = await bench(['paths', '--json', ...sizes, ...inDir(dir)]);
   expect({ code, stderr }).toMatchObject({ code: 0 });
   const { figures } = checkResult(JSON.parse(stdout), 'stdout');
-  expect(figures.filter(({ name, median }) => name.includes(', time per') && median > 0)).toHaveLength(18);
+  expect(figures.filter(({ name, median }) => name.includes(', time per') && median > 0)).toHaveLength(37);
   expect(await readdir(dir)).toEqual(['results']);
 });
 
