@@ -32,10 +32,6 @@ const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;
 const EXIT_INTERRUPTED = 130;
 const PROFILE_ROWS = 40;
-/** The version in the container image. Older ones optimize code much later. */
-const NODE_MAJOR = 24;
-const IS_OLD_NODE = Number.parseInt(process.versions.node, 10) < NODE_MAJOR;
-const NODE_HINT = `published figures use Node.js ${NODE_MAJOR}: npx -p node@${NODE_MAJOR} npm run bench`;
 
 class UsageError extends Error {}
 
@@ -168,7 +164,6 @@ async function measureManual(args: readonly string[]): Promise<number> {
     const hasPeers = SCENARIOS.find((each) => each.name === name)?.texts?.['peers-dir'] !== undefined;
     return ['--dir', flags.dir, ...(hasPeers ? ['--peers-dir', peersDir!] : [])];
   };
-  if (IS_OLD_NODE) throw new UsageError(`${NODE_HINT} -- manual`);
   const out = manualDir(flags);
   const end = await measurePlan(PLAN, {
     out,
@@ -226,7 +221,6 @@ async function runOne(scenario: Scenario, args: readonly string[]): Promise<numb
   const { flags, given } = parse(args, [...Object.keys(scenario.options), ...Object.keys(textSpecs)]);
   const options = readOptions(scenario.options, given);
   const texts = readTexts(textSpecs, given);
-  if (IS_OLD_NODE) log(`this is Node.js ${process.version}; ${NODE_HINT}`);
   const cleanup = new Cleanup();
   let isEnding = false;
   const endEarly = (reason: string, code: number): void => {

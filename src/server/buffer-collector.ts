@@ -11,15 +11,7 @@ const GROWTH_BYTES = 24 * 1024 * 1024;
 const CHECK_MS = 5;
 
 /**
- * V8 marks the heap after a fixed amount of buffers. With this flag, it lets them grow by the same
- * factor as the heap. That would triple large caches, so the flag is set only while there are few buffers.
- */
-const GROWTH_FLAG = 'external-memory-accounted-in-global-limit';
-const HAS_GROWTH_FLAG = process.versions.v8.startsWith('13.6.');
-const FEW_BYTES = 128 * 1024 * 1024;
-
-/**
- * Changes flags of V8, so it is only for a node that owns its process.
+ * Changes a flag of V8, so it is only for a node that owns its process.
  * @returns a function to call after each busy tick, or undefined if the runtime does not expose its collector.
  */
 export function bufferCollector(): (() => void) | undefined {
@@ -27,18 +19,12 @@ export function bufferCollector(): (() => void) | undefined {
   const collect = runInNewContext('globalThis.gc') as typeof globalThis.gc;
   if (collect === undefined) return undefined;
   let checkAtMs = 0;
-  let isFlagSet = false;
   let lowestBytes = externalBytes();
   return () => {
     const nowMs = performance.now();
     if (nowMs < checkAtMs) return;
     checkAtMs = nowMs + CHECK_MS;
     const bytes = externalBytes();
-    const areFew = bytes < FEW_BYTES;
-    if (HAS_GROWTH_FLAG && areFew !== isFlagSet) {
-      isFlagSet = areFew;
-      v8.setFlagsFromString(areFew ? `--${GROWTH_FLAG}` : `--no-${GROWTH_FLAG}`);
-    }
     // Another thread frees the buffers, so the lowest value comes some time after a collection.
     lowestBytes = Math.min(lowestBytes, bytes);
     if (bytes - lowestBytes < GROWTH_BYTES) return;
