@@ -2,7 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import type { BuildOptions } from 'esbuild';
 
-export const ROOT: string = fileURLToPath(new URL('../../../', import.meta.url));
+export const ROOT: string = fileURLToPath(new URL('../../', import.meta.url));
 
 /** The entry modules of the library, by the names of their files in dist/lib. */
 export const ENTRIES = {

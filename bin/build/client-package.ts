@@ -5,12 +5,11 @@
  */
 import { copyFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { type BuildOptions, build } from 'esbuild';
 import { bullmqBundles } from './bullmq.ts';
 import { copyDeclarations } from './declarations.ts';
 import { HOST_GLOBAL, NODE_GLOBALS } from './jsdom.ts';
-import { isMain } from './main-module.ts';
+import { ROOT } from './bundles.ts';
 import { writeNotices } from './notices.ts';
 
 /** The entry modules, relative to src, by subpath of the package. */
@@ -137,7 +136,6 @@ function manifestOf(manifest: Manifest): object {
   };
 }
 
-if (isMain(import.meta.url)) {
-  const root = fileURLToPath(new URL('../../../', import.meta.url));
-  await writeClientPackage({ root, outDir: join(root, 'dist/client-package') });
+if (import.meta.main) {
+  await writeClientPackage({ root: ROOT, outDir: join(ROOT, 'dist/client-package') });
 }

@@ -8,7 +8,6 @@ import { once } from 'node:events';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { buildSync } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
@@ -71,18 +70,8 @@ async function expectFirstSteps(project: string): Promise<void> {
 
 /** Runs test/processes/main-job.ts with the installed command line, which it finds below its working directory. */
 function expectMainJob(project: string): void {
-  const outfile = join(sources, 'dist/main-job.js');
-  const entryPoints = ['test/processes/main-job.ts'];
-  buildSync({
-    entryPoints,
-    outfile,
-    bundle: true,
-    platform: 'node',
-    format: 'esm',
-    packages: 'external',
-    target: 'node26',
-  });
-  const output = run(join(project, 'node_modules/logdrive'), process.execPath, outfile, '300');
+  const program = resolve('test/processes/main-job.ts');
+  const output = run(join(project, 'node_modules/logdrive'), process.execPath, program, '300');
   expect(output).toContain('The same bytes came back from every node.');
 }
 

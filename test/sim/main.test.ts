@@ -1,10 +1,9 @@
 /** A run of the simulator does not change the checkout, except to record the run. */
 // @module-tag slow
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { KINDS, Plan } from './plan.ts';
 
@@ -12,29 +11,18 @@ const checkout = mkdtempSync(join(tmpdir(), 'logdrive-sim-'));
 const ledger = join(checkout, 'test/sim/ledger.jsonl');
 const git = (...words: string[]): string => execFileSync('git', words, { cwd: checkout, encoding: 'utf8' });
 const sim = (...words: string[]): string =>
-  execFileSync(process.execPath, [join(checkout, 'dist/sim.js'), '--seeds', '1', '--chaos-ms', '10', ...words], {
+  execFileSync(process.execPath, [resolve('test/sim/main.ts'), '--seeds', '1', '--chaos-ms', '10', ...words], {
     cwd: checkout,
     encoding: 'utf8',
     stdio: 'pipe',
   });
 
-beforeAll(async () => {
+beforeAll(() => {
   mkdirSync(join(checkout, 'test/sim'), { recursive: true });
   writeFileSync(ledger, '');
-  writeFileSync(join(checkout, '.gitignore'), 'dist\nnode_modules\n');
-  symlinkSync(resolve('node_modules'), join(checkout, 'node_modules'));
   git('init', '--quiet');
   git('add', '.');
   git('-c', 'user.name=test', '-c', 'user.email=test@example.invalid', 'commit', '--quiet', '--message', 'start');
-  await build({
-    entryPoints: ['test/sim/main.ts'],
-    outfile: join(checkout, 'dist/sim.js'),
-    bundle: true,
-    platform: 'node',
-    format: 'esm',
-    packages: 'external',
-    logLevel: 'error',
-  });
 });
 afterAll(() => rmSync(checkout, { recursive: true }));
 

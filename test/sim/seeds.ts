@@ -1,7 +1,7 @@
 /**
  * Tests for ranges of seeds and for the seeds that once failed. A process needs twice as long for its first tens of
  * seeds, while the code is compiled, so a range is long and has a process of its own. The simulator runs from one
- * bundle, as with `npm run sim`, because calls between modules cost a tenth more under the test runner.
+ * bundle, because calls between modules cost a tenth more under the test runner.
  */
 import { rm } from 'node:fs/promises';
 import { resolve } from 'node:path';

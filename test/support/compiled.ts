@@ -13,7 +13,7 @@ import type { Plugin } from 'vitest/config';
 
 const OUT_DIR = 'dist/for-tests';
 /** The sources of tsconfig.build.json. */
-const SOURCE = /^(src(?!\/console\/)|storage|bin|bench)\/.*\.ts$/;
+const SOURCE = /^(src(?!\/console\/)|storage|bin(?!\/build\/)|bench)\/.*\.ts$/;
 
 /** Matches the paths of compiled modules. */
 export const COMPILED: RegExp = new RegExp(`/${OUT_DIR}/`);
