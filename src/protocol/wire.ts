@@ -20,7 +20,10 @@ const VARINT_BYTES_MAX = 10;
 const NATIVE_CHARS_MIN = 1024;
 const ENCODER = new TextEncoder();
 
-/** The members of the library's classes used below; its own types say `Long` where we return numbers. */
+/**
+ * The members of the library's classes used below; its own types say `Long` where we return numbers. All must be
+ * public, because an application may install a newer version of the library.
+ */
 interface ReaderBase {
   buf: Uint8Array;
   pos: number;
@@ -36,8 +39,8 @@ interface WriterBase {
   pos: number;
   buf: Uint8Array;
   states: number[] | null;
-  _reserve(bytes: number): void;
   uint32(value: number): this;
+  uint64(value: number): this;
   bool(value: boolean): this;
   bytes(value: Uint8Array): this;
   string(text: string): this;
@@ -119,25 +122,12 @@ export class CheckedWriter extends LibraryWriter {
     return super.uint32(value);
   }
 
-  uint64(value: number): this {
+  override uint64(value: number): this {
     if (!Number.isSafeInteger(value) || value < 0) {
       throw new LogError('INVALID', `${shown(value)} is not an integer from 0 to 2^53 - 1.`);
     }
-    this._reserve(VARINT_BYTES_MAX);
-    const bytes = this.buf;
-    let at = this.pos;
-    let rest = value;
-    while (rest > 0x7fff_ffff) {
-      bytes[at++] = (rest % 128) | 0x80;
-      rest = Math.floor(rest / 128);
-    }
-    while (rest > 0x7f) {
-      bytes[at++] = (rest & 0x7f) | 0x80;
-      rest >>>= 7;
-    }
-    bytes[at++] = rest;
-    this.pos = at;
-    return this;
+    // The library's uint64() allocates an object for each number.
+    return value > 0xffff_ffff ? super.uint64(value) : super.uint32(value);
   }
 
   override string(text: string): this {
