@@ -16,7 +16,6 @@ export function bullmqBundles(client: string, extension: '.js' | '.cjs'): BuildO
     entryPoints: { bullmq: 'src/bullmq/index.ts', 'bullmq-register': 'src/bullmq/register.ts' },
     format: extension === '.js' ? 'esm' : 'cjs',
     outExtension: { '.js': extension },
-    external: ['bullmq'],
     plugins: [siblings],
   };
 }

@@ -6,8 +6,9 @@ import { rm } from 'node:fs/promises';
 import { type BuildOptions, build, type Plugin, type StdinOptions } from 'esbuild';
 import { bullmqBundles } from './bullmq.ts';
 import { COMMON_OPTIONS, ENTRIES, ROOT } from './bundles.ts';
-import { copyDeclarations } from './declarations.ts';
-import { HOST_GLOBAL, IS_JSDOM, NODE_GLOBALS, WEB_GLOBALS } from './jsdom.ts';
+import { COMMONJS_OPTIONS } from './commonjs-options.ts';
+import { hostDependencies } from './host-dependencies.ts';
+import { HOST_GLOBAL, IS_JSDOM, WEB_GLOBALS } from './jsdom.ts';
 import { writeNotices } from './notices.ts';
 
 // Files of an earlier build would be published.
@@ -28,11 +29,9 @@ const sharedClient: Plugin = {
 
 const commonJs: BuildOptions = {
   ...COMMON_OPTIONS,
+  ...COMMONJS_OPTIONS,
   outdir: 'dist/commonjs',
   outExtension: { '.js': '.cjs' },
-  format: 'cjs',
-  define: { ...NODE_GLOBALS, 'import.meta.url': 'urlOfBundle' },
-  banner: { js: `${HOST_GLOBAL} const urlOfBundle = require('node:url').pathToFileURL(__filename).href;` },
 };
 
 /** One module with the exports of several entry points, which then share their code and their classes. */
@@ -50,7 +49,7 @@ const broker = await build({
   ...commonJs,
   stdin: allOf(ENTRIES.index, ENTRIES.testing),
   entryNames: 'broker',
-  plugins: [sharedClient],
+  plugins: [hostDependencies, sharedClient],
 });
 const bullmq = await build({
   ...commonJs,
@@ -65,8 +64,3 @@ await build({
   banner: { js: `'use strict'; ${HOST_GLOBAL}` },
 });
 await writeNotices(ROOT, `${ROOT}dist/commonjs`, [clients, broker, bullmq]);
-await copyDeclarations({
-  from: `${ROOT}dist`,
-  to: `${ROOT}dist/commonjs/types`,
-  entries: [...Object.values(ENTRIES), 'src/client/browser'],
-});

@@ -1,9 +1,11 @@
 /**
- * Copies type declarations as `.d.cts` files, which TypeScript treats as declarations of CommonJS modules. It copies
- * the entry modules and every file that they import, whole. Only the extensions of relative imports change.
+ * Build step: writes dist/types, the declarations that the entry points can reach. Both module formats share this one
+ * set. Its files are `.d.cts`, which both formats can import, and each entry point has a `.d.ts` that exports the same.
+ * The files are copies of what tsc has emitted, in which only the extensions of relative imports change.
  */
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
+import { BROWSER_ENTRY, ENTRIES, ROOT } from './bundles.ts';
 
 /** Matches a relative import, and captures the text before its path, the path without its extension, and the quote. */
 const RELATIVE_IMPORT = /((?:from |import\()['"])(\.[^'"]+)\.[jt]s(['"])/g;
@@ -27,4 +29,13 @@ export async function copyDeclarations({ from, to, entries }: DeclarationCopy): 
     await mkdir(dirname(copy), { recursive: true });
     await writeFile(copy, text.replaceAll(RELATIVE_IMPORT, '$1$2.cjs$3'));
   }
+  for (const entry of entries) {
+    const shared = `'./${basename(entry)}.cjs'`;
+    await writeFile(join(to, `${entry}.d.ts`), `export * from ${shared};\n`);
+  }
+}
+
+if (import.meta.main) {
+  const entries = [...Object.values(ENTRIES), BROWSER_ENTRY];
+  await copyDeclarations({ from: `${ROOT}dist`, to: `${ROOT}dist/types`, entries });
 }

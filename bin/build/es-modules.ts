@@ -1,7 +1,7 @@
 /**
  * Build step: bundles the library into dist/lib, and the command line into dist/bin/logdrive.js. Both share the chunks
  * in dist/lib/chunks, so the package has one copy of each ES module. From dist/src, a test would load 1,800 modules for
- * its first broker. The package has only the declarations of dist/src.
+ * its first broker.
  */
 import { rm } from 'node:fs/promises';
 import { build } from 'esbuild';
@@ -25,7 +25,6 @@ const modules = await build({
   format: 'esm',
   // All entry points share one copy of each class. Each command is a chunk, which is loaded when the command runs.
   splitting: true,
-  external: ['bullmq'],
   plugins: [requiredBuiltins, commonChunk(ROOT)],
   alias: {
     'string-width': './bin/build/text-width.ts',

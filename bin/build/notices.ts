@@ -1,4 +1,4 @@
-/** Writes the license notices of the packages that bundles contain. Their licenses require that in each copy. */
+/** The license notices of the packages that bundles contain. Their licenses require a notice in each copy. */
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { BuildResult } from 'esbuild';
@@ -8,11 +8,24 @@ const LICENSE_FILE = /^(licen[cs]e|notice|copying)/i;
 
 /** @param builds The results of builds in `root` with the option `metafile`. */
 export async function writeNotices(root: string, outDir: string, builds: readonly BuildResult[]): Promise<void> {
+  await writeFile(join(outDir, 'THIRD-PARTY-NOTICES.txt'), await noticesOf(packageFoldersOf(root, builds)));
+}
+
+/** A comment for a bundle that is copied without other files. It also has logdrive's own license. */
+export async function licenseBanner(root: string, build: BuildResult): Promise<string> {
+  // Minifiers keep a comment that begins with an exclamation mark.
+  return `/*!\n${await noticesOf([root, ...packageFoldersOf(root, [build])])}*/\n`;
+}
+
+function packageFoldersOf(root: string, builds: readonly BuildResult[]): string[] {
   const outputs = builds.flatMap(({ metafile }) => Object.values(metafile!.outputs));
   const inputs = outputs.flatMap(({ inputs }) => Object.keys(inputs));
   const folders = new Set(inputs.flatMap((path) => PACKAGE_FOLDER.exec(path)?.[0] ?? []));
-  const notices = await Promise.all([...folders].sort().map((folder) => noticeOf(resolve(root, folder))));
-  await writeFile(join(outDir, 'THIRD-PARTY-NOTICES.txt'), notices.join('\n'));
+  return [...folders].sort().map((folder) => resolve(root, folder));
+}
+
+async function noticesOf(folders: readonly string[]): Promise<string> {
+  return (await Promise.all(folders.map(noticeOf))).join('\n');
 }
 
 async function noticeOf(folder: string): Promise<string> {

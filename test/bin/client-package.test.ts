@@ -1,7 +1,7 @@
-/** The package `logdrive-client`: small, with one dependency, and the same client as that of `logdrive`. */
+/** The package `logdrive-client`: small, with two dependencies, and the same client as that of `logdrive`. */
 // @module-tag slow
 import { execFile } from 'node:child_process';
-import { mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { glob, mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -11,6 +11,7 @@ import * as client from '../../src/client/index.ts';
 import * as tokens from '../../src/client/tokens/index.ts';
 import * as webhook from '../../src/client/webhook/index.ts';
 import { createBroker } from '../../src/index.ts';
+import { linkDependencies } from '../support/link-dependencies.ts';
 
 const BYTES_MAX = 2_930_000;
 
@@ -22,22 +23,22 @@ beforeAll(async () => {
   outDir = join(project, 'node_modules/logdrive-client');
   await mkdir(join(project, 'node_modules'));
   await writeClientPackage({ root: resolve('.'), outDir });
-  await symlink(resolve('node_modules/ws'), join(project, 'node_modules/ws'));
+  linkDependencies(outDir);
 });
 afterAll(() => rm(project, { recursive: true }));
 
 const node = async (format: 'module' | 'commonjs', program: string): Promise<string> =>
   (await promisify(execFile)(process.execPath, [`--input-type=${format}`, '-e', program], { cwd: project })).stdout;
 
-test('has the license of the library that it bundles', async () => {
+test.for(['browser.js', 'browser.cjs'])('%s has the license of the library that it bundles', async (file) => {
   const license = await readFile('node_modules/protobufjs/LICENSE', 'utf8');
-  expect(await readFile(join(outDir, 'THIRD-PARTY-NOTICES.txt'), 'utf8')).toContain(license.trim());
+  expect(await readFile(join(outDir, file), 'utf8')).toContain(license.trim());
 });
 
-test('needs ws alone, and has less than 2.93 MB', async () => {
+test('needs only protobufjs and ws, and has less than 2.93 MB', async () => {
   const manifest = JSON.parse(await readFile(join(outDir, 'package.json'), 'utf8'));
-  expect(Object.keys(manifest.dependencies)).toEqual(['ws']);
-  const paths = await readdir(outDir, { recursive: true });
+  expect(Object.keys(manifest.dependencies)).toEqual(['protobufjs', 'ws']);
+  const paths = await Array.fromAsync(glob('**', { cwd: outDir, exclude: ['node_modules'] }));
   const sizes = await Promise.all(paths.map(async (path) => stat(join(outDir, path))));
   const bytes = sizes.reduce((sum, file) => sum + (file.isFile() ? file.size : 0), 0);
   expect(bytes).toBeLessThan(BYTES_MAX);

@@ -21,10 +21,11 @@ test('the entry points for Node.js and for browsers export the same names, each 
 });
 
 test.for([
-  ['src/client/browser.ts', 'ES2026'],
-  ['dist/src/client/browser.d.ts', 'ES2022'],
-] as const)('%s compiles in a page for %s, without the types of Node.js', { tags: 'slow' }, async ([file, year]) => {
-  const page = `--strict --target ${year} --lib ${year},DOM --module Preserve --moduleResolution bundler`.split(' ');
+  // What docs/reference/client/process.md requires of a browser.
+  ['src/client/browser.ts', 'ES2024,ES2026.JSON'],
+  ['dist/types/src/client/browser.d.ts', 'ES2022'],
+] as const)('%s compiles in a page with %s, without the types of Node.js', { tags: 'slow' }, async ([file, lib]) => {
+  const page = `--strict --target ES2022 --lib ${lib},DOM --module Preserve --moduleResolution bundler`.split(' ');
   const root = fileURLToPath(new URL('../../', import.meta.url));
   const options = ['--ignoreConfig', '--noEmit', '--allowImportingTsExtensions', '--types', '', ...page];
   const compiler = join(root, 'node_modules/.bin/tsc');

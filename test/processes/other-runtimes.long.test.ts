@@ -185,7 +185,7 @@ test('Jest runs the client and the test broker without configuration, also with 
   const project = await installed(files, { jest: '30.5.2', 'jest-environment-jsdom': '30.5.2' });
   const jest = ['node_modules/.bin/jest', '--json', '--runInBand', '--testTimeout=120000', '--cacheDirectory=.cache'];
   for (const environment of ['node', 'jsdom']) {
-    expect(JSON.parse(await run(project, [...jest, `--env=${environment}`])).numPassedTests).toBe(6);
+    expect(JSON.parse(await run(project, [...jest, `--env=${environment}`])).numPassedTests).toBe(7);
   }
 });
 

@@ -5,7 +5,16 @@
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -35,10 +44,10 @@ beforeAll(() => {
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 /** Creates a project that depends only on `source`. @returns its folder. */
-function projectWith(name: string, source: string): string {
+function projectWith(name: string, source: string, overrides: object = {}): string {
   const project = join(folder, name);
   mkdirSync(project);
-  writeFileSync(join(project, 'package.json'), JSON.stringify({ name, private: true, type: 'module' }));
+  writeFileSync(join(project, 'package.json'), JSON.stringify({ name, private: true, type: 'module', overrides }));
   // Newer versions of npm install from git only with this option; older ones ignore it.
   run(project, 'npm', 'install', '--prefer-offline', '--no-audit', '--no-fund', '--allow-git=root', source);
   return project;
@@ -83,11 +92,11 @@ const PACKED: readonly RegExp[] = [
   /^bin\/launch\.cjs$/,
   /^dist\/bin\/logdrive\.c?js$/,
   /^dist\/browser\/client\.js$/,
-  ...['browser', 'commonjs', 'console', 'lib'].map((at) => new RegExp(`^dist/${at}/THIRD-PARTY-NOTICES\\.txt$`)),
+  ...['commonjs', 'console', 'lib'].map((at) => new RegExp(`^dist/${at}/THIRD-PARTY-NOTICES\\.txt$`)),
   /^dist\/console\/[\w.-]+$/,
   /^dist\/lib\/(chunks\/)?[\w-]+\.js$/,
-  /^dist\/commonjs\/([\w-]+\.cjs|types\/[\w/-]+\.d\.cts)$/,
-  /^dist\/(src|storage)\/[\w/-]+\.d\.ts$/,
+  /^dist\/commonjs\/[\w-]+\.cjs$/,
+  /^dist\/types\/(src|storage)\/[\w/-]+\.d\.c?ts$/,
   /^docs\/[\w/.@-]+\.(md|mjs|go|java|sh|html|json|yaml|properties|proto|service|png)$/,
   /^docs\/deploy\/Dockerfile$/,
   /^src\/python\/(LICENSE|pyproject\.toml|logdrive\/(py\.typed|[\w/]+\.py))$/,
@@ -140,5 +149,59 @@ describe('npm install gives a working package', { timeout: INSTALL_MS_MAX }, () 
     const project = projectWith('from-git', `git+file://${sources}`);
     await expectFirstSteps(project);
     expectMainJob(project);
+  });
+});
+
+/** A file of each dependency that any use of it loads. */
+const PATCHED_FILES: Readonly<Record<string, string>> = {
+  jose: 'dist/webapi/index.js',
+  pino: 'pino.js',
+  protobufjs: 'src/writer.js',
+  ws: 'lib/websocket.js',
+};
+
+/** Packs a copy of a dependency that prints a line when it is loaded. @returns the value for `overrides`. */
+function patchedCopyOf(name: string): string {
+  const copy = join(folder, `patched-${name}`);
+  cpSync(join('node_modules', name), copy, { recursive: true, filter: (path) => !path.endsWith('/node_modules') });
+  appendFileSync(join(copy, PATCHED_FILES[name]!), `\nconsole.log('patched ${name}');\n`);
+  run(folder, 'tar', '-czf', `${copy}.tgz`, `patched-${name}`);
+  return `file:${copy}.tgz`;
+}
+
+/** The body of a program in which a node checks a token of an issuer. */
+const USE_OF_LIBRARY = `
+  const broker = await logdrive.createBroker({ storage: 'memory', listen: '127.0.0.1:0' });
+  await broker.ready();
+  const { admin } = broker.client();
+  await admin.setUser({ name: 'ann', admin: true });
+  await admin.setIssuer({ name: 'web', iss: 'web', keys: [{ kty: 'OKP', crv: 'Ed25519', x: 'A'.repeat(43) }], grants: [] });
+  await fetch(new URL('/v1/access/me', broker.url.replace('ws', 'http')), { headers: { authorization: 'Bearer a.b.c' } });
+  await broker.stop();`;
+
+describe("an application's overrides replace the dependencies", { timeout: INSTALL_MS_MAX }, () => {
+  const names = Object.keys(PATCHED_FILES);
+  const patchedIn = (output: string): string[] => (output.match(/(?<=^patched ).*/gm) ?? []).sort();
+  let project: string;
+
+  beforeAll(() => {
+    const overrides = Object.fromEntries(names.map((name) => [name, patchedCopyOf(name)]));
+    project = projectWith('with-overrides', pack(sources), overrides);
+  });
+
+  test.for([
+    ['import', "await import('logdrive')"],
+    ['require()', "require('logdrive')"],
+    ['the CommonJS bundle', "require('./node_modules/logdrive/dist/commonjs/broker.cjs')"],
+  ])('of the library, with %s', ([, load]) => {
+    const program = `(async () => { const logdrive = ${load}; ${USE_OF_LIBRARY} })()`;
+    expect(patchedIn(run(project, process.execPath, '--input-type=commonjs', '-e', program))).toEqual(names);
+  });
+
+  test.for([
+    ['topic', ['protobufjs', 'ws']],
+    ['serve', ['pino', 'protobufjs', 'ws']],
+  ] as const)('of the command %s', ([command, expected]) => {
+    expect(patchedIn(run(project, 'node_modules/.bin/logdrive', command, '--help'))).toEqual(expected);
   });
 });

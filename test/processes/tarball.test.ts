@@ -1,9 +1,19 @@
 /**
  * A smoke test of the packed package: its node, and its client on Node.js, Bun and Deno. It only unpacks the
- * package, so no registry affects the result. package.long.test.ts really installs it.
+ * package and links its dependencies, so no registry affects the result.
+ * package.long.test.ts really installs it.
  */
 import { execFile } from 'node:child_process';
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -12,8 +22,9 @@ import snappy from 'snappyjs';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
+import { linkDependencies } from '../support/link-dependencies.ts';
 import { skipWithout } from '../support/tools.ts';
-import { importsOfPackage } from './support/package-imports.ts';
+import { packagesImportedBy, reachableDeclarations } from './support/package-imports.ts';
 import { APP, APP_RESULT, RUNTIMES } from './support/runtimes.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
@@ -30,6 +41,7 @@ beforeAll(async () => {
   const tarball = await run('.', 'npm', 'pack', '--silent', '--ignore-scripts', '--pack-destination', project);
   mkdirSync(installed, { recursive: true });
   await run(project, 'tar', '-xzf', tarball, '--strip-components=1', '-C', installed);
+  linkDependencies(installed);
   const { bin, version } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8'));
   symlinkSync(resolve('node_modules/kafkajs'), join(project, 'node_modules/kafkajs'));
   const files = { ...APP, 'package.json': JSON.stringify({ private: true, dependencies: { logdrive: version } }) };
@@ -45,23 +57,43 @@ afterAll(async () => {
   rmSync(project, { recursive: true });
 });
 
+const shipped = (path: string): string => readFileSync(join(installed, path), 'utf8');
+const noticesOf = (folder: string): string => shipped(`dist/${folder}/THIRD-PARTY-NOTICES.txt`);
+
 test('a package is a dependency exactly if the shipped code or declarations import it', async () => {
-  const { dependencies = {}, peerDependencies } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8'));
-  const { packages, missingFiles } = await importsOfPackage(installed);
-  expect(missingFiles).toEqual([]);
-  // The package imports itself under jsdom, and the bundled `ws` uses its two accelerators only if it finds them.
-  const exempt = ['logdrive', 'bufferutil', 'utf-8-validate', ...Object.keys(peerDependencies)];
+  const { dependencies, peerDependencies } = JSON.parse(shipped('package.json'));
+  // The package imports itself under jsdom.
+  const exempt = ['logdrive', ...Object.keys(peerDependencies)];
+  const packages = await packagesImportedBy(installed);
   expect(packages.filter((name) => !exempt.includes(name))).toEqual(Object.keys(dependencies));
 });
 
+test.for(['lib', 'commonjs'])('dist/%s has no copy of a dependency', (folder) => {
+  const names = Object.keys(JSON.parse(shipped('package.json')).dependencies);
+  expect(names).toEqual(expect.arrayContaining(['jose', 'pino', 'protobufjs', 'ws']));
+  expect(names.filter((name) => noticesOf(folder).includes(`===== ${name} `))).toEqual([]);
+});
+
+test('the package has the declarations that its entry points reach, and no others', () => {
+  const files = globSync('dist/**/*.d.{ts,cts}', { cwd: installed });
+  expect(reachableDeclarations(installed)).toEqual(files.sort());
+  // An ES module's declaration only exports those of CommonJS.
+  for (const file of files.filter((path) => path.endsWith('.d.ts'))) {
+    expect(shipped(file)).toMatch(/^export \* from '[^']+\.cjs';\n$/);
+  }
+});
+
 test.for([
-  ['lib', ['jose', 'pino', 'protobufjs', 'ws', 'yargs']],
-  ['commonjs', ['jose', 'pino', 'protobufjs', 'ws']],
-  ['browser', ['protobufjs']],
+  ['lib', ['prom-client', 'yargs']],
+  ['commonjs', ['prom-client']],
   ['console', ['preact', 'protobufjs']],
 ] as const)('dist/%s has the licenses of its bundled packages', ([folder, names]) => {
-  const notices = readFileSync(join(installed, 'dist', folder, 'THIRD-PARTY-NOTICES.txt'), 'utf8');
-  for (const name of names) expect(notices).toContain(`===== ${name} `);
+  for (const name of names) expect(noticesOf(folder)).toContain(`===== ${name} `);
+});
+
+test("the browser's file begins with its licenses, because it is copied alone", () => {
+  const [banner] = /^\/\*!.*?\*\//s.exec(shipped('dist/browser/client.js'))!;
+  for (const path of ['LICENSE', 'node_modules/protobufjs/LICENSE']) expect(banner).toContain(shipped(path).trim());
 });
 
 test.for([

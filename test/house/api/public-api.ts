@@ -57,7 +57,7 @@ function entryPoints(): readonly (readonly [specifier: string, path: string])[] 
   const entries = Object.entries(exports);
   const targets = [...entries, ...entries.map(([subpath, { browser }]) => [subpath, browser] as const)];
   return targets.flatMap(([subpath, target]) => {
-    const path = target?.types?.replace(/^\.\/dist\/(.*)\.d\.ts$/, '$1.ts');
+    const path = target?.types?.replace(/^\.\/dist\/types\/(.*)\.d\.ts$/, '$1.ts');
     return path === undefined ? [] : [[join('logdrive', subpath), join(ROOT, path)] as const];
   });
 }

@@ -28,6 +28,14 @@ test.each([
   await client.close();
 });
 
+test('a node checks a token with jose, which has only ES modules', async () => {
+  const { admin } = broker.client();
+  await admin.setUser({ name: 'ann', admin: true });
+  const keys = [{ kty: 'OKP', crv: 'Ed25519', x: 'A'.repeat(43) }];
+  await admin.setIssuer({ name: 'web', iss: 'web', keys, grants: [] });
+  await expect(connect(broker.url, { token: 'a.b.c' })).rejects.toThrow('not a valid JSON Web Token');
+});
+
 test.each(['logdrive', 'logdrive/tokens', 'logdrive/webhook'])('%s loads', (name) => {
   expect(Object.keys(require(name))).not.toEqual([]);
 });
