@@ -1,6 +1,8 @@
 /** Tests of an application, which other-runtimes.long.test.ts runs with Jest in each of its environments. */
+const { generateKeyPairSync } = require('node:crypto');
 const { connect, json, LogError } = require('logdrive/client');
 const { testBroker } = require('logdrive/testing');
+const { tokenMinter } = require('logdrive/tokens');
 
 let broker;
 beforeEach(async () => {
@@ -28,12 +30,17 @@ test.each([
   await client.close();
 });
 
-test('a node checks a token with jose, which has only ES modules', async () => {
-  const { admin } = broker.client();
-  await admin.setUser({ name: 'ann', admin: true });
-  const keys = [{ kty: 'OKP', crv: 'Ed25519', x: 'A'.repeat(43) }];
-  await admin.setIssuer({ name: 'web', iss: 'web', keys, grants: [] });
-  await expect(connect(broker.url, { token: 'a.b.c' })).rejects.toThrow('not a valid JSON Web Token');
+test('a node verifies a token with jose, which has only ES modules', async () => {
+  const operator = broker.client();
+  const { publicKey, privateKey } = generateKeyPairSync('ed25519');
+  const keys = [publicKey.export({ format: 'jwk' })];
+  await operator.admin.setUser({ name: 'root', admin: true });
+  await operator.admin.setIssuer({ name: 'web', iss: 'web', keys, grants: [{ read: ['orders'] }] });
+  const mint = tokenMinter({ ...privateKey.export({ format: 'jwk' }), iss: 'web', aud: operator.cluster.id });
+  const token = mint({ sub: 'ann', read: ['orders'], expiresIn: '1h' });
+  const client = await connect(broker.url, { auth: { token } });
+  await expect(client.topic('orders', json()).append({ value: 1 })).rejects.toThrow('web:ann');
+  await client.close();
 });
 
 test.each(['logdrive', 'logdrive/tokens', 'logdrive/webhook'])('%s loads', (name) => {
