@@ -60,88 +60,38 @@ interface Release {
   readonly modules: readonly ModuleName[];
 }
 
-export type Version =
-  '0.1.0' | '0.2.0' | '0.3.0' | '0.4.0' | '0.5.0' | '0.6.0' | '0.7.0' | '0.8.0' | '0.9.0' | '0.10.0' | '0.11.0';
-
-const RELEASES: Readonly<Record<Version, Release>> = {
-  '0.1.0': {
-    commit: '1eaa5c1d4163751bc2d9f9c8eaa404059ede02f4',
-    textWidth: './bin/text-width.ts',
-    globalFlags: './bin/command.ts',
-    tables: EARLY_TABLE_FILES,
-    modules: ['logdrive', 'logdrive/client'],
-  },
-  '0.2.0': {
-    commit: 'dd9967bfa4384f1787e1ef2691650a63a8ad6bdc',
-    textWidth: './bin/build/text-width.ts',
-    globalFlags: './bin/cli/command.ts',
-    tables: EARLY_TABLE_FILES,
-    modules: MODULES_BEFORE_0_7,
-  },
-  '0.3.0': {
-    commit: 'b13f5f27f1490f9baf29b1d81a5ae7c502f3386d',
-    textWidth: './bin/build/text-width.ts',
-    globalFlags: './bin/cli/command.ts',
-    tables: EARLY_TABLE_FILES,
-    modules: MODULES_BEFORE_0_7,
-  },
-  '0.4.0': {
-    commit: '6db9cbe5bd2f980e79c86f0b81eeac7a110b5749',
-    textWidth: './bin/build/text-width.ts',
-    globalFlags: './bin/cli/command.ts',
-    tables: TABLE_FILES,
-    modules: MODULES_BEFORE_0_7,
-  },
-  '0.5.0': {
-    commit: 'f2d455de441e7444d862cd05b70ea27ec4457bbc',
-    textWidth: './bin/build/text-width.ts',
-    globalFlags: './bin/cli/command.ts',
-    tables: TABLE_FILES,
-    modules: MODULES_BEFORE_0_7,
-  },
-  '0.6.0': {
-    commit: '99585b749b14470ee3c402dd62e49d7c9e881005',
-    textWidth: './bin/build/text-width.ts',
-    globalFlags: './bin/cli/command.ts',
-    tables: TABLE_FILES,
-    modules: MODULES_BEFORE_0_7,
-  },
-  '0.7.0': {
-    commit: '2ce1a4f88a30748b756b9c65c8c582029c6d12bc',
-    textWidth: './bin/build/text-width.ts',
-    globalFlags: './bin/cli/command.ts',
-    tables: TABLE_FILES,
-    modules: ALL_MODULES,
-  },
-  '0.8.0': {
-    commit: '013c8c3ae785812b67d0380885da3119f2f6217b',
-    textWidth: './bin/build/text-width.ts',
-    globalFlags: './bin/cli/command.ts',
-    tables: TABLE_FILES,
-    modules: ALL_MODULES,
-  },
-  '0.9.0': {
-    commit: '57717f81d54960bf398ea196dd1421e42fe7e411',
-    textWidth: './bin/build/text-width.ts',
-    globalFlags: './bin/cli/command.ts',
-    tables: TABLE_FILES,
-    modules: ALL_MODULES,
-  },
-  '0.10.0': {
-    commit: '0c875a3e7cad17b9d74eac9733d11ef68ac49893',
-    textWidth: './bin/build/text-width.ts',
-    globalFlags: './bin/cli/command.ts',
-    tables: TABLE_FILES,
-    modules: ALL_MODULES,
-  },
-  '0.11.0': {
-    commit: '557c54635ce7230217b9983525512f0ea01a5636',
-    textWidth: './bin/build/text-width.ts',
-    globalFlags: './bin/cli/command.ts',
-    tables: TABLE_FILES,
-    modules: ALL_MODULES,
-  },
+/** The layout of a release's source since 0.7.0. */
+const LAYOUT = {
+  textWidth: './bin/build/text-width.ts',
+  globalFlags: './bin/cli/command.ts',
+  tables: TABLE_FILES,
+  modules: ALL_MODULES,
 };
+const LAYOUT_0_4 = { ...LAYOUT, modules: MODULES_BEFORE_0_7 };
+const LAYOUT_0_2 = { ...LAYOUT_0_4, tables: EARLY_TABLE_FILES };
+const LAYOUT_0_1 = {
+  textWidth: './bin/text-width.ts',
+  globalFlags: './bin/command.ts',
+  tables: EARLY_TABLE_FILES,
+  modules: ['logdrive', 'logdrive/client'],
+} as const;
+
+const RELEASES = {
+  '0.1.0': { commit: '1eaa5c1d4163751bc2d9f9c8eaa404059ede02f4', ...LAYOUT_0_1 },
+  '0.2.0': { commit: 'dd9967bfa4384f1787e1ef2691650a63a8ad6bdc', ...LAYOUT_0_2 },
+  '0.3.0': { commit: 'b13f5f27f1490f9baf29b1d81a5ae7c502f3386d', ...LAYOUT_0_2 },
+  '0.4.0': { commit: '6db9cbe5bd2f980e79c86f0b81eeac7a110b5749', ...LAYOUT_0_4 },
+  '0.5.0': { commit: 'f2d455de441e7444d862cd05b70ea27ec4457bbc', ...LAYOUT_0_4 },
+  '0.6.0': { commit: '99585b749b14470ee3c402dd62e49d7c9e881005', ...LAYOUT_0_4 },
+  '0.7.0': { commit: '2ce1a4f88a30748b756b9c65c8c582029c6d12bc', ...LAYOUT },
+  '0.8.0': { commit: '013c8c3ae785812b67d0380885da3119f2f6217b', ...LAYOUT },
+  '0.9.0': { commit: '57717f81d54960bf398ea196dd1421e42fe7e411', ...LAYOUT },
+  '0.10.0': { commit: '0c875a3e7cad17b9d74eac9733d11ef68ac49893', ...LAYOUT },
+  '0.11.0': { commit: '557c54635ce7230217b9983525512f0ea01a5636', ...LAYOUT },
+  '0.12.0': { commit: 'e857234d6336e26035fcd6cfbfe664bb80014ab9', ...LAYOUT },
+} satisfies Record<string, Release>;
+
+export type Version = keyof typeof RELEASES;
 
 /** Oldest first. */
 export const VERSIONS = Object.keys(RELEASES) as readonly Version[];
@@ -260,7 +210,8 @@ async function bundle(sources: string, output: string, { textWidth, modules }: R
     outdir: join(output, 'dist'),
     splitting: true,
     format: 'esm',
-    alias: { 'string-width': textWidth },
+    // The main file of jsonc-parser is a UMD module, whose calls of require() esbuild cannot follow.
+    alias: { 'string-width': textWidth, 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' },
     banner: { js: REQUIRE },
   });
   // The executable sets flags of the process before it loads the command line, which stays a separate file.

@@ -39,6 +39,8 @@ export interface Kind {
   readonly title: string;
   /** The first release that stores this kind. */
   readonly since: Version;
+  /** The first release that no longer stores it. */
+  readonly before?: Version;
   /** The first release whose backups and mirrors carry all that `Finish` checks. Default: none. */
   readonly copiedSince?: Version;
   /** True: the data has short timers, so it is stored only once, just before the kill. */

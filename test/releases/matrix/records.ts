@@ -8,6 +8,7 @@ const ALL = { from: 'earliest', to: 'tail', level: 'linearizable' } as const;
 interface NewRecord {
   readonly key?: string;
   readonly value: string;
+  readonly isNull?: boolean;
   readonly headers?: Readonly<Record<string, string>>;
 }
 

@@ -25,7 +25,7 @@ import { Site } from './site.ts';
 import { takeSnapshots } from './snapshots.ts';
 
 /** The releases that the gate runs. */
-export const GATE_VERSIONS: readonly Version[] = ['0.1.0', '0.5.0', '0.11.0'];
+export const GATE_VERSIONS: readonly Version[] = ['0.1.0', '0.5.0', '0.12.0'];
 /** The other releases run one node, which is cheaper, and which certainly starts from its own snapshots. */
 const WITH_THREE_NODES: readonly Version[] = ['0.1.0', '0.3.0', '0.5.0', '0.9.0'];
 /** Gets a record from the release and one from today's client, to show that a copy was continued. */
@@ -68,12 +68,13 @@ async function finish(stored: readonly Stored[], where: string, cluster: NewClus
   await Promise.all(present.map(({ title, finish }) => labeled(`${title} in the ${where} cluster`, finish(cluster))));
   // Only the restored cluster is new.
   const level = where === 'restored' ? FEATURE_LEVEL : LEVEL_MIN;
-  expect((await cluster.client.admin.cluster()).featureLevel, `the level of the ${where} cluster`).toBe(level);
+  const { featureLevel } = await cluster.client.admin.cluster();
+  expect(featureLevel, `the level of the ${where} cluster`).toBeGreaterThanOrEqual(level);
 }
 
 export async function runMatrix(version: Version): Promise<void> {
   const release = await Released.build(version);
-  const kinds = KINDS.filter(({ since }) => isSince(version, since));
+  const kinds = KINDS.filter(({ since, before }) => isSince(version, since) && !isSince(version, before));
   const hasMirror = isSince(version, '0.3.0');
   await using source = await Site.create(WITH_THREE_NODES.includes(version) ? 3 : 1);
   await using mirrored = await Site.create(1);

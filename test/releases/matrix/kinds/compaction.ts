@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import { type Client, utf8 } from '../../../../src/client/index.ts';
 import { createTopic } from '../create-topic.ts';
-import type { Kind } from '../kind.ts';
+import { isSince, type Kind } from '../kind.ts';
 import { numbered, recordsOf, until, write } from '../records.ts';
 
 const VALUES = numbered(100, 'price '.repeat(100));
@@ -18,13 +18,13 @@ export const compaction: Kind = {
   title: 'compaction',
   since: '0.1.0',
   copiedSince: '0.2.0',
-  async store({ client: old, name }) {
+  async store({ client: old, name, version }) {
     const topic = name('prices');
     await createTopic(old, { name: topic, compaction: {} });
     await write(old, topic, [
       { key: 'constant', value: 'first' },
       { key: 'deleted', value: 'second' },
-      { key: 'deleted', value: '' },
+      { key: 'deleted', value: '', ...(isSince(version, '0.12.0') && { isNull: true }) },
     ]);
     await until(`the compaction of ${topic}`, async () => {
       await write(

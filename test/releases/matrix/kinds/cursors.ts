@@ -1,4 +1,4 @@
-/** A cursor that an application has saved. */
+/** A cursor and an etag that an application has saved. */
 import { expect } from 'vitest';
 import { utf8 } from '../../../../src/client/index.ts';
 import { listOf } from '../../../support/copies.ts';
@@ -23,6 +23,23 @@ export const cursors: Kind = {
         client.topic(topic, utf8).subscribe({ from: cursor!, to: 'tail', level: 'linearizable' }),
       );
       expect(records.map(({ value }) => value)).toEqual(['unread', 'new']);
+    };
+  },
+};
+
+export const etags: Kind = {
+  title: 'etags',
+  since: '0.12.0',
+  copiedSince: '0.12.0',
+  async store({ client: old, name }) {
+    const topic = name('carts');
+    await createTopic(old, { name: topic, streams: true });
+    const { etag } = await old.topic(topic, utf8).stream('cart').append('first');
+
+    return async ({ client }) => {
+      const cart = client.topic(topic, utf8).stream('cart');
+      await cart.append('second', { ifVersion: etag });
+      await expect(cart.append('stale', { ifVersion: etag })).rejects.toMatchObject({ code: 'VERSION_CONFLICT' });
     };
   },
 };

@@ -1,4 +1,4 @@
-/** Named and delayed jobs on a topic with streams, which the releases store as marked records. */
+/** Named and delayed jobs on a topic with streams, which releases up to 0.11.0 store as marked records. */
 import { expect } from 'vitest';
 import { utf8 } from '../../../../src/client/index.ts';
 import { createTopic } from '../create-topic.ts';
@@ -9,6 +9,7 @@ import { recordsOf, until } from '../records.ts';
 export const markedJobs: Kind = {
   title: 'marked jobs',
   since: '0.5.0',
+  before: '0.12.0',
   copiedSince: '0.5.0',
   async store({ client: old, name }) {
     const topic = name('marked');

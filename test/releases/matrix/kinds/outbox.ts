@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import type { Client } from '../../../../src/client/index.ts';
 import { createTopic } from '../create-topic.ts';
-import type { Kind } from '../kind.ts';
+import { isSince, type Kind } from '../kind.ts';
 import { answered, arrived } from '../records.ts';
 
 const HOUR_MS = 3_600_000;
@@ -10,11 +10,11 @@ const HOUR_MS = 3_600_000;
 export const outbox: Kind = {
   title: 'prepared records',
   since: '0.3.0',
-  async store({ client: old, name }) {
+  async store({ client: old, name, version }) {
     const [topic, checkout] = [name('payments'), name('checkout')];
     const preparerOf = (client: Client) => {
       const box = client.outbox(checkout, { checkAfterMs: HOUR_MS, check: () => 'rollback' });
-      return (ref: string) => box.prepare([{ topic, value: ref }], { ref });
+      return (ref: string, value = ref) => box.prepare([{ topic, value }], { ref });
     };
     await createTopic(old, { name: topic });
     const prepare = preparerOf(old);
@@ -28,6 +28,9 @@ export const outbox: Kind = {
       expect(open.map(({ ref }) => ref).sort()).toEqual(['commit', 'rollback']);
       for (const { id, ref } of open) await client.admin.decidePrepared(checkout, id, ref as 'commit' | 'rollback');
       expect(await (await preparerOf(client)('committed')).commit()).toBe('repeated');
+      // Only since 0.12.0 does an attempt have a digest of its records.
+      if (isSince(version, '0.12.0'))
+        await expect(preparerOf(client)('committed', 'other')).rejects.toThrow('other records with the ref');
       expect(await arrived(client, topic, 2)).toEqual(['committed', 'commit']);
     };
   },

@@ -34,3 +34,23 @@ export const streams: Kind = {
     };
   },
 };
+
+export const lostRecords: Kind = {
+  title: 'streams that have lost records',
+  since: '0.12.0',
+  copiedSince: '0.12.0',
+  async store({ client: old, name }) {
+    const topic = name('accounts');
+    await createTopic(old, { name: topic, streams: true, retention: { trimDeleted: true } });
+    for (const value of ['lost', 'kept']) await old.topic(topic, utf8).stream('ann').append(value);
+    await old.admin.trim(topic, 1);
+
+    return async ({ client }) => {
+      const folded = client
+        .topic(topic, utf8)
+        .stream('ann')
+        .fold((count) => count + 1, 0);
+      await expect(folded).rejects.toThrow('has lost its records');
+    };
+  },
+};
