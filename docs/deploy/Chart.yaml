@@ -4,5 +4,5 @@ apiVersion: v2
 name: logdrive
 description: A durable, replicated log with job queues, on one, three or five nodes.
 type: application
-version: 0.12.0
-appVersion: 0.12.0
+version: 0.13.0
+appVersion: 0.13.0

@@ -1,2 +1,2 @@
 /** The version of this software, as package.json has it; a test compares the two. */
-export const VERSION = '0.12.0';
+export const VERSION = '0.13.0';

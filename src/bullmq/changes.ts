@@ -2,7 +2,7 @@
 import type { RetryOptions } from 'bullmq';
 import { mapBounded } from '../base/map-bounded.ts';
 import { endClaim } from './claims.ts';
-import { unless, unsupported, wrongState } from './errors.ts';
+import { unsupported, wrongState } from './errors.ts';
 import { jobsOf } from './lists.ts';
 import { changedMsOf, changing, expectJob, type FoundJob } from './lookup.ts';
 import { durationOf } from './numbers.ts';
@@ -94,12 +94,9 @@ export async function retryAll(store: Store, state: 'failed' | 'completed', unti
   });
 }
 
-/** Below feature level 17, a node can only end a delay. @returns false if the job is no longer delayed. */
-async function delayJob({ client, topic, queue }: Store, job: string, afterMs: number): Promise<boolean> {
-  const changed = await unless(client.admin.run('delayJob', { topic, queue: topic, job, afterMs }), 'UNSUPPORTED');
-  if (changed !== undefined) return changed.records > 0;
-  if (afterMs === 0) return await queue.runJob(job);
-  throw unsupported('changeDelay() below feature level 17. Upgrade all nodes, and run `logdrive cluster upgrade`');
+/** @returns false if the job is no longer delayed. */
+async function delayJob({ client, topic }: Store, job: string, afterMs: number): Promise<boolean> {
+  return (await client.admin.run('delayJob', { topic, queue: topic, job, afterMs })).records > 0;
 }
 
 async function promote({ queue, events, ids }: Store, { job, value }: FoundJob): Promise<boolean> {

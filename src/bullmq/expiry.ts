@@ -29,7 +29,7 @@ export class Expiry {
     this.#keepStream = client.topic(`${topic}.steps`, utf8).stream(`${topic}/keep-completed`);
   }
 
-  /** Has the nodes keep completed jobs until they are removed. Repeated hourly, because 0.11.0 expires the stream. */
+  /** Has the nodes keep completed jobs until they are removed. Repeated hourly, in case the topic was recreated. */
   async keepCompleted(): Promise<void> {
     if (monotonicMs() - this.#markedMs < HOUR_MS) return;
     await unless(this.#keepStream.append('{}', { ifVersion: 'new' }), 'VERSION_CONFLICT');
@@ -63,8 +63,7 @@ export class Expiry {
   /** Frees the ids of the completed jobs that have expired, and have ended at least this long ago. */
   async freeIds(ageMs: number): Promise<void> {
     const fields = { topic: this.#topic, queue: this.#topic, olderThanMs: durationOf('An age', ageMs) };
-    // A node of 0.11.0 lacks the operation. The ids then stay taken until the next call after its upgrade.
-    await unless(this.#admin.run('freeExpiredNames', fields), 'UNSUPPORTED');
+    await this.#admin.run('freeExpiredNames', fields);
   }
 
   async #raise(state: 'completed' | 'dead', neededMs: number): Promise<void> {

@@ -41,7 +41,7 @@ const COLUMNS: readonly Column<AuditEvent>[] = [
 
 function repeatsOf(event: AuditEvent, times: number): string {
   const more = counted(times, 'more time');
-  // An older node counts all targets together, and gives its summary the time at which the minute has ended.
+  // A summary from before 0.12.0 counts all targets together, and has the time at which its minute ended.
   if (event.first === undefined) return `${more} in the minute before, on this or other targets`;
   const hasTarget = targetOf(event) !== '' || event.reason !== undefined;
   return `${more} since ${dateTime(Date.parse(event.first))}${hasTarget ? '' : ', on targets that were not recorded'}`;

@@ -86,12 +86,7 @@ export function covers(outer: Period | undefined, inner: Period): boolean {
   return outer !== undefined && outer.fromMs <= inner.fromMs && inner.untilMs <= outer.untilMs;
 }
 
-/** The history for a copy that keeps no times. A cluster below COPIED_TIMES_LEVEL would refuse the omitted fields. */
+/** The history for a copy that keeps no times. */
 export function withoutTimes(history: readonly Timeline[]): readonly Timeline[] {
   return history.map(({ hasTimes: _hasTimes, paused: _paused, untimed: _untimed, ...timeline }) => timeline);
-}
-
-/** Whether a timeline has a field that needs COPIED_TIMES_LEVEL. */
-export function describesTimes({ hasTimes, paused, untimed }: Timeline): boolean {
-  return (hasTimes ?? paused ?? untimed) !== undefined;
 }

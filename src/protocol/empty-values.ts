@@ -1,6 +1,6 @@
 /**
  * Only null deletes a key, so a compacted topic refuses an *unmarked* value: an empty one that does not say whether it
- * is null. The clients of 0.11.0 delete with such a value, and stored records keep that meaning. A topic with
+ * is null. Releases before 0.12.0 deleted with such a value, and stored records keep that meaning. A topic with
  * `keepsEmpty` stores Kafka's form, so the node converts the unmarked values that it still accepts. Any other compacted
  * topic stores both forms, and the node converts what Kafka's clients fetch.
  *

@@ -9,9 +9,6 @@ import { LogError, shown } from './errors.ts';
 export type Etag = `${number}-${number}`;
 export type VersionOrEtag = number | 'new' | Etag;
 
-/** Stands in for the timeline that a node of 0.11.0 does not report. No log has it, so no such tag ever matches. */
-export const UNKNOWN_TIMELINE = 0;
-
 const ETAG = /^\d{1,16}-\d{1,15}$/;
 
 export function isEtag(value: unknown): value is Etag {

@@ -351,11 +351,11 @@ export interface JobExport {
   readonly finished?: readonly FinishedJobs[] | undefined;
   /** The unsettled jobs of this page that a later job of their name has replaced. */
   readonly replaced?: readonly number[] | undefined;
-  /** Is 12 if the page has the state of job options. Only the tools of 0.11.0 read it. */
+  /** Is 12 if the page has the state of job options. */
   readonly level?: number | undefined;
   /**
-   * Names the moment that the first of several pages of an ordered queue shows. Needs `level` 12. Later requests with
-   * this `view` show the same moment, or fail with VERSION_CONFLICT.
+   * Names the moment that the first of several pages of an ordered queue shows. Later requests with this `view`
+   * show the same moment, or fail with VERSION_CONFLICT.
    */
   readonly view?: number | undefined;
   /** `from` of the next page. Absent on the last page. */

@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { StoreError } from '../../src/base/store.ts';
 import { type Client, utf8 } from '../../src/client/index.ts';
-import { DESCRIBED_OBJECTS_LEVEL } from '../../src/protocol/feature-level.ts';
 import { historyOf, LOSS_NUMBER_MIN, NEVER } from '../../src/protocol/index.ts';
 import { History } from '../../src/server/history.ts';
 import { FolderStore } from '../../src/stores/folder-store.ts';
@@ -195,16 +194,12 @@ describe('the description in the objects', () => {
     expect(beside.kafka).toEqual({ settings: { 'segment.ms': '60000' } });
   });
 
-  test('is not written below its feature level, and the command then demands --partitions', async () => {
-    inFolders();
-    const lost = await Site.start({ config: { featureLevelMax: DESCRIBED_OBJECTS_LEVEL - 1 } });
-    await lost.client.admin.createTopic({ name: 't', partitions: 2, archive: {} });
-    await fill(lost.client, 3);
-    const location = join(url, await idOf(lost.client));
+  test('is missing from objects of version 1, so the command demands --partitions', async () => {
+    await putObject(store, 0, 2, { described: false });
     const site = await Site.start();
-    expect((await restore(site, '', location)).stderr).toMatch(/do not say how many partitions.*--partitions/);
+    expect((await restore(site)).stderr).toMatch(/do not say how many partitions.*--partitions/);
     expect(await topicsIn(site.client)).toEqual([]);
-    expect(await restore(site, '--partitions 2', location)).toMatchObject({
+    expect(await restore(site, '--partitions 2')).toMatchObject({
       code: 0,
       stderr: expect.stringContaining('When partitions were added'),
     });

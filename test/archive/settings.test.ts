@@ -41,7 +41,7 @@ test("every node describes the leader's archived part", { tags: 'slow' }, async 
   }
 });
 
-test('HTTP shows the archive, with or without the parameter that clients of 0.11.0 send', async () => {
+test('HTTP shows the archive, with or without the parameter that released clients send', async () => {
   giveStores();
   const { httpUrl, admin } = await startNode();
   await admin.createTopic({ name: 't', archive });

@@ -4,7 +4,7 @@
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { availableUpgrade, mustRaise } from '../../src/broker/nodes/feature-level.ts';
 import { Catalog } from '../../src/machines/index.ts';
-import { LEVEL_MIN } from '../../src/protocol/feature-level.ts';
+import { LEVEL_MIN, PREVIOUS_RELEASE } from '../../src/protocol/feature-level.ts';
 import { FEATURE_LEVEL } from '../../src/protocol/index.ts';
 import { failure, started, THREE } from './support/clients.ts';
 import { crashAll, endLater } from './support/endings.ts';
@@ -66,7 +66,7 @@ describe('a new cluster', { tags: 'slow' }, () => {
     const { identity } = handler;
     vi.spyOn(handler, 'identity').mockImplementation(() => ({ ...identity(), featureLevel: LEVEL_MIN - 1 }));
     const adding = cluster.broker('n1').run('addNode', { id: 'n4', peerAddress: 'n4:1' });
-    expect((await cluster.wait(failure(adding))).message).toContain('n4 runs a release before 0.11.0');
+    expect((await cluster.wait(failure(adding))).message).toContain(`n4 runs a release before ${PREVIOUS_RELEASE}`);
     expect(cluster.broker('n1').cluster().nodes).toHaveLength(3);
   });
 });

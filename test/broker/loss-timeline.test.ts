@@ -104,16 +104,6 @@ test('a second loss below the first moves the earlier timeline back', async () =
   expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', '1:new1']);
 });
 
-test('below level 17, a loss is accepted too', async () => {
-  const cluster = await damaged(['n1'], { featureLevelMax: 16 });
-  await start(cluster, 'n1');
-  const { logs } = await cluster.wait(cluster.broker('n1').run('listLogEnds', {}));
-  const end = { node: 'n1', log: 1, lostEntries: logs[0]!.lostEntries };
-  await cluster.wait(cluster.broker('n1').run('acceptLogEnd', end));
-  await append(cluster, 'n1', 'new');
-  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', '1:new']);
-});
-
 test('the target of an unfinished move starts a timeline', async () => {
   const cluster = await withRecords();
   using _ = await unfinishedMove(cluster);

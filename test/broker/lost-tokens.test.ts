@@ -1,7 +1,6 @@
 /** The log of a lock loses its end, and an administrator accepts the loss. */
 // @module-tag slow
 import { afterEach, expect, test } from 'vitest';
-import { LEVEL_MIN } from '../../src/protocol/feature-level.ts';
 import { crc32c } from '../../storage/index.ts';
 import { started, THREE } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
@@ -68,13 +67,4 @@ test('a token rises if the next leader never had the lost grants', async () => {
   await cluster.stop('n1');
   await recover(cluster, ['n2', 'n3'], ['n2']);
   expect(await tokenOf(cluster, 'n3', 'next')).toBeGreaterThan(last);
-});
-
-test('no floor is written at the level of the previous release', async () => {
-  const cluster = await started(['n1'], { featureLevelMax: LEVEL_MIN });
-  await tokenOf(cluster, 'n1', 'kept');
-  const last = await loseGrants(cluster);
-  await damage(cluster, 'n1');
-  await recover(cluster, ['n1'], ['n1']);
-  expect(await tokenOf(cluster, 'n1', 'next')).toBeLessThan(last);
 });

@@ -4,7 +4,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { createBackendFactory } from '../../src/bullmq/index.ts';
 import { QueueLog } from '../../src/features/queues/leader/queue-log.ts';
-import { createBroker } from '../../src/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 import { Application, HOUR_MS, TOKEN } from './scenarios/application.ts';
 
@@ -66,16 +65,4 @@ test('a longer delay outlasts the backoff that it replaces', async () => {
   await job.changeDelay(HOUR_MS);
   await sleep(5_000);
   expect(await job.getState()).toBe('delayed');
-});
-
-test('below feature level 17, a delay can end, and any other change is refused and leaves the job', async () => {
-  const held = await createBroker({ storage: 'memory', featureLevelMax: 16, log: { level: 'silent' } });
-  await using _ = { [Symbol.asyncDispose]: () => held.stop() };
-  await held.ready();
-  await using old = new Application('mails', () => createBackendFactory(held.client()));
-  const job = await old.queue.add('a', {}, { delay: HOUR_MS });
-  await expect(job.changeDelay(1)).rejects.toThrow('logdrive cluster upgrade');
-  expect(await old.queue.getDelayed()).toMatchObject([{ id: job.id, delay: HOUR_MS }]);
-  await job.changeDelay(0);
-  expect(await old.take()).toMatchObject({ id: job.id });
 });

@@ -14,6 +14,7 @@ import {
   utf8,
 } from '../../src/client/index.ts';
 import { type Broker, createBroker } from '../../src/index.ts';
+import { hasReleased, Released } from '../support/released.ts';
 
 /** As in Protocol Buffers, the default value has no bytes. */
 const counts: Codec<number, string> = {
@@ -59,13 +60,13 @@ const WAYS: Readonly<Record<string, Way>> = {
 const SOLD_OUT = { key: 'book', value: 0 };
 const UNMARKED = 'an empty value without isNull';
 
-describe.each([16, 17])('at feature level %i', (level) => {
+describe('over a socket', () => {
   let broker: Broker;
   let client: Client;
 
   beforeAll(async () => {
     const log = { level: 'silent' } as const;
-    broker = await createBroker({ storage: 'memory', listen: '127.0.0.1:0', featureLevelMax: level, log });
+    broker = await createBroker({ storage: 'memory', listen: '127.0.0.1:0', log });
     await broker.ready();
     client = await connect(broker.url!);
     for (const name of ['stock', 'posted', 'marked']) await client.admin.createTopic({ name, compaction: {} });
@@ -112,7 +113,7 @@ describe.each([16, 17])('at feature level %i', (level) => {
     expect((await subscription[Symbol.asyncIterator]().next()).value).toMatchObject({ isNull: true });
   });
 
-  test('the node refuses an unmarked value from level 17 on, and null with bytes at any level', async () => {
+  test('the node refuses an unmarked value, and null with bytes', async () => {
     const record = { key: 'book', value: '' };
     const { admin } = client;
     const outcomeOf = (call: Promise<unknown>): Promise<string> => call.then(() => 'ok', String);
@@ -123,35 +124,29 @@ describe.each([16, 17])('at feature level %i', (level) => {
       await outcomeOf(admin.run('prepare', { outbox: 'other', records: [{ topic: 'posted', ...record }] })),
       await outcomeOf(admin.run('storeSchedule', { schedule: 'other', topic: 'posted', everyMs: 60_000, record })),
     ];
-    expect(outcomes).toEqual(outcomes.map(() => (level === 16 ? 'ok' : expect.stringContaining(UNMARKED))));
+    expect(outcomes).toEqual(outcomes.map(() => expect.stringContaining(UNMARKED)));
     const contradiction = { records: [{ key: 'book', value: '1', isNull: true }] };
     expect(await post('topics/posted/records', contradiction)).toContain('must be empty');
   });
 });
 
-test('unmarked values that were accepted at level 16 delete their keys at level 17', async () => {
+test.runIf(hasReleased)('unmarked values that 0.11.0 has accepted still delete their keys', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'logdrive-unmarked-'));
   onTestFinished(() => rmSync(dataDir, { recursive: true }));
-  async function atLevel<T>(featureLevelMax: number, work: (client: Client) => Promise<T>): Promise<T> {
-    await using broker = await createBroker({
-      dataDir,
-      listen: '127.0.0.1:0',
-      featureLevelMax,
-      log: { level: 'silent' },
-    });
+  async function onNode<T>(create: typeof createBroker, work: (client: Client) => Promise<T>): Promise<T> {
+    await using broker = await create({ dataDir, listen: false, log: { level: 'silent' } });
     await broker.ready();
-    await using client = await connect(broker.url!);
-    return await work(client);
+    return await work(broker.client());
   }
 
-  const { id } = await atLevel(16, async ({ admin }) => {
+  const released = await (await Released.build('0.11.0')).module('logdrive');
+  const { id } = await onNode(released.createBroker, async ({ admin }) => {
     await admin.createTopic({ name: 'stock', compaction: {} });
     const record = { key: 'scheduled', value: '' };
     await admin.run('storeSchedule', { schedule: 'expire', topic: 'stock', cron: '0 0 29 2 *', record });
     return await admin.run('prepare', { outbox: 'shop', records: [{ topic: 'stock', key: 'prepared', value: '' }] });
   });
-  const deleted = await atLevel(17, async (client) => {
-    await client.admin.upgradeCluster();
+  const deleted = await onNode(createBroker, async (client) => {
     await client.runSchedule('expire');
     await client.admin.run('decide', { outbox: 'shop', id, verdict: 'commit' });
     const marks = new Map<unknown, boolean | undefined>();

@@ -15,10 +15,10 @@ export interface SourceFile {
   readonly imports: readonly string[];
 }
 
-export function readSources(folders: readonly string[]): SourceFile[] {
+export function readSources(folders: readonly string[], names: RegExp = /\.(c?ts|tsx)$/): SourceFile[] {
   return folders.flatMap((folder) =>
     readdirSync(join(ROOT, folder), { recursive: true, withFileTypes: true })
-      .filter((item) => item.isFile() && /\.(c?ts|tsx)$/.test(item.name))
+      .filter((item) => item.isFile() && names.test(item.name))
       .map((item) => readSource(relative(ROOT, join(item.parentPath, item.name)).replaceAll(sep, '/'))),
   );
 }

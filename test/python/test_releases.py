@@ -7,7 +7,6 @@ import pytest
 import logdrive
 from logdrive import Enqueued, NewJob, aio
 from support.calls import create_topic, fails_with, is_settled, working
-from support.cluster import Cluster
 from support.processes import eventually
 
 
@@ -101,12 +100,3 @@ def test_a_read_continues_at_the_cursor_of_a_batch_only_in_its_log(request, clus
         for cursor in cursors:
             with fails_with("STALE_TOKEN"):
                 next(client.read(topic, from_=cursor))
-
-
-def test_a_cluster_below_feature_level_16_gets_no_more_partitions(previous_node, tmp_path, monkeypatch):
-    monkeypatch.setenv("LOGDRIVE_FEATURE_LEVEL_MAX", "15")
-    with Cluster(tmp_path, executable=previous_node.executable) as cluster, cluster.client() as client:
-        topic = create_topic(client)
-        with fails_with("UNSUPPORTED"):
-            client.ensure_topic(topic, partitions=2, update=True, add_partitions=True)
-        assert len(client.ensure_topic(topic)["partitions"]) == 1

@@ -68,10 +68,7 @@ describe.runIf(hasReleased).for([PREVIOUS, 'today'])('on a node of %s', (node) =
       await taken.moveToCompleted(1, TOKEN, false);
     }
     const moved = await current.queue.add('moved', {}, { delay: HOUR_MS });
-    if (node === PREVIOUS) {
-      await expect(moved.changeDelay(1)).rejects.toThrow('logdrive cluster upgrade');
-      await (await old.queue.getJob(moved.id!))!.changeDelay(1);
-    } else await moved.changeDelay(1);
+    await moved.changeDelay(1);
     expect(await current.queue.clean(0, 0)).toEqual([]);
     expect((await old.take()).name).toBe('moved');
     expect(await current.queue.count()).toBe(0);

@@ -13,17 +13,17 @@ import { SimCluster, type SimClusterOptions } from '../broker/support/sim-cluste
 import { TestCluster } from '../processes/support/test-cluster.ts';
 import type { TestNode } from '../processes/support/test-node.ts';
 import { eventually } from '../support/eventually.ts';
-import { hasReleased, PREVIOUS, Released, type Version } from '../support/released.ts';
+import { BEFORE_PREVIOUS, hasReleased, PREVIOUS, Released, type Version } from '../support/released.ts';
 
 const VALUES = ['a', 'b', 'c'];
 
 afterEach(crashAll);
 
 /** Starts a cluster of a release, and stores VALUES in the topic `t`. */
-async function storedBy(version: Version, count: number, flags: readonly string[] = []): Promise<TestCluster> {
+async function storedBy(version: Version, count: number): Promise<TestCluster> {
   const release = await Released.build(version);
   const cluster = await TestCluster.create({ nodes: count, start: false });
-  for (const node of cluster.nodes) node.start({ executable: release.executable, flags });
+  for (const node of cluster.nodes) node.start({ executable: release.executable });
   await cluster.start();
   await using client = await (await release.client()).connect(cluster.servers.split(','));
   await client.admin.createTopic({ name: 't' });
@@ -60,15 +60,15 @@ describe.runIf(hasReleased)('with real nodes', () => {
     expect([await levelAt(n3), await valuesAt(n3)]).toEqual([LEVEL_MIN, VALUES]);
   });
 
-  test.each(['0.1.0', '0.10.0'] as const)(
+  test.each(['0.1.0', BEFORE_PREVIOUS] as const)(
     'a node among peers of %s serves nothing, and can go back',
     async (version) => {
-      await using cluster = await storedBy(version, 3, version === '0.1.0' ? [] : ['--feature-level-max', '14']);
+      await using cluster = await storedBy(version, 3);
       const release = await Released.build(version);
       const n3 = cluster.node('n3');
       await n3.kill();
       n3.start();
-      await eventually(() => n3.log.includes('runs a release before 0.11.0'), { what: 'the refusal' });
+      await eventually(() => n3.log.includes(`runs a release before ${PREVIOUS}`), { what: 'the refusal' });
       const response = await fetch(`http://${n3.address}/v1/topics/t/records`, { method: 'POST', body: 'd' });
       expect([response.status, await n3.passes('catalog')]).toEqual([503, false]);
 
@@ -87,7 +87,7 @@ describe.runIf(hasReleased)('with real nodes', () => {
     for (const node of cluster.nodes) node.start({ executable });
     await cluster.start();
     const n3 = cluster.node('n3');
-    expect(await levelAt(n3)).toBe(11);
+    expect(await levelAt(n3)).toBe(LEVEL_MIN - 1);
     await n3.drain();
     await cluster.start();
     expect([await levelAt(n3), await valuesAt(n3)]).toEqual([LEVEL_MIN, VALUES]);
@@ -200,7 +200,7 @@ describe.runIf(hasReleased)('with the directories of 0.1.0 on simulated nodes', 
   test('one node holds the level for all, and nothing is served or changed meanwhile', async () => {
     const reasons = new Map<string, string>();
     const cluster = await simulated({}, { onLevelHeld: (id, reason) => reasons.set(id, reason) });
-    for (const id of THREE) await cluster.start(id, id === 'n2' ? { featureLevelMax: 15 } : {});
+    for (const id of THREE) await cluster.start(id, id === 'n2' ? { featureLevelMax: LEVEL_MIN - 1 } : {});
     await cluster.time.advance(3_000);
     expect(levelsOf(cluster)).toEqual([0, 0, 0]);
     expect(THREE.map((id) => reasons.get(id))).toEqual(

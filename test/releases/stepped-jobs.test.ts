@@ -16,7 +16,7 @@ const DAY_MS = 86_400_000;
 
 async function scene() {
   const dataDir = mkdtempSync(join(tmpdir(), 'logdrive-stepped-'));
-  const broker = await createBroker({ dataDir, listen: '127.0.0.1:0', log: { level: 'silent' }, featureLevelMax: 16 });
+  const broker = await createBroker({ dataDir, listen: '127.0.0.1:0', log: { level: 'silent' } });
   await broker.ready();
   const clients = [await (await (await Released.build()).client()).connect(broker.url!), await connect(broker.url!)];
   onTestFinished(async () => {
@@ -41,28 +41,6 @@ async function scene() {
 }
 
 describe.runIf(hasReleased)('a worker of the previous release', () => {
-  test('suspends a job after a caught error, which continues once the step catches it', async () => {
-    const { previous, today, id, runUntil } = await scene();
-    const effects: string[] = [];
-    const charge = (): Promise<boolean> => Promise.reject(new Error('declined'));
-    const paying = (card: Handler): Handler => {
-      return async (job) => {
-        if (!(await card(job))) await job.step('wallet', () => effects.push('wallet'));
-        await job.waitFor('end');
-        return await job.step('ship', () => effects.push('ship'));
-      };
-    };
-    const outside = paying((job) => job.step('card', charge).catch(() => false));
-    await runUntil(previous, outside, /waits for/);
-    await today.answer(id, 'end', true);
-    const unchanged = today.work(outside, { onFailed: () => undefined });
-    await expect(today.result(id)).rejects.toThrow('catch it inside the step');
-    await unchanged.drain();
-    today.work(paying((job) => job.step('card', () => charge().catch(() => false))));
-    await today.redrive();
-    expect([await today.result(id), effects]).toEqual([2, ['wallet', 'ship']]);
-  });
-
   const both: Handler = (job) => Promise.all([job.waitFor('ann'), job.waitFor('bob')]);
   const quote = (job: Job<unknown, unknown>, ms: number): Promise<number> => job.step(`${ms}`, () => pause(ms, ms));
 

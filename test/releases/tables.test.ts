@@ -22,13 +22,8 @@ const OTHER_ROUTES = [
 ];
 
 /** The commands and flags that this release removes on purpose. Each has an upgrade note. */
-const REMOVED = [
-  'logdrive wal unpack',
-  'logdrive webhook: --job-ids',
-  'logdrive queue redrive: --reason',
-  'logdrive queue drop: --reason',
-];
-const REMOVED_FIELDS = ['redriveQueue.reason', 'dropJobs.reason'];
+const REMOVED: readonly string[] = [];
+const REMOVED_FIELDS: readonly string[] = [];
 
 /** What `today` lacks. */
 function missing(released: readonly string[], today: readonly string[]): readonly string[] {

@@ -3,13 +3,12 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { runCommand } from '../../bin/run-command.ts';
-import { connect, Reject, utf8 } from '../../src/client/index.ts';
-import { FEATURE_LEVEL, LEVEL_MIN } from '../../src/protocol/feature-level.ts';
+import { connect, utf8 } from '../../src/client/index.ts';
+import { LEVEL_MIN } from '../../src/protocol/feature-level.ts';
 import { testBroker } from '../../src/testing/index.ts';
-import { Command, logdrive, logdriveOk } from '../support/command.ts';
+import { logdrive, logdriveOk } from '../support/command.ts';
 import { listOf } from '../support/copies.ts';
-import { eventually } from '../support/eventually.ts';
-import { hasReleased, PREVIOUS, Released } from '../support/released.ts';
+import { BEFORE_PREVIOUS, hasReleased, PREVIOUS, Released } from '../support/released.ts';
 import { DAY_MS } from '../tools/backup/support/scene.ts';
 import { copy, Region } from '../tools/mirror/support.ts';
 import { expectBasics, expectFilled, fill } from './support/backup-data.ts';
@@ -42,32 +41,12 @@ async function expectJobAndGrowth({ client }: Region): Promise<void> {
   expect(records.map(({ value }) => value)).toEqual(['before', 'after']);
 }
 
-test.runIf(hasReleased)('queue drop drops the counted jobs on a node of the previous release', async () => {
-  await using old = await startNode(PREVIOUS);
-  await using client = await connect(old.address);
-  await client.admin.createTopic({ name: 'calls' });
-  await client.admin.ensureQueue({ topic: 'calls', name: 'ring' });
-  const calls = client.topic('calls', utf8);
-  const worker = calls.queue('ring').work(({ value }) => Promise.reject(new Reject(value)), { onFailed: () => {} });
-  const dead = () => listOf(client.admin.listJobs('calls', 'ring', { state: 'dead' }));
-  await calls.appendBatch(['timeout', 'busy', 'timeout'].map((value) => ({ value })));
-  await eventually(async () => (await dead()).length === 3, { what: 'the dead jobs' });
-  await worker.drain();
-  await expect(client.admin.dropJobs('calls', 'ring', { state: 'dead', error: 'busy' })).rejects.toMatchObject({
-    code: 'INVALID',
-  });
-  const drop = ['queue', 'drop', 'calls', 'ring', '--state', 'dead', '--error', 'timeout'];
-  const command = new Command([...drop, '-s', old.address]);
-  Object.assign(command.process.stdin, { isTTY: true }).end('ring\n');
-  expect(await command.finished()).toMatchObject({ code: 0 });
-  expect(await dead()).toMatchObject([{ error: 'busy' }]);
-});
-
 describe.runIf(hasReleased).each(['backup', 'repository/'])('a %s', (name) => {
   test.for([
     { source: PREVIOUS, saver: 'today', restorer: 'today', target: 'today' },
     { source: 'today', saver: 'today', restorer: 'today', target: PREVIOUS },
     { source: 'today', saver: PREVIOUS, restorer: PREVIOUS, target: 'today' },
+    { source: 'today', saver: 'today', restorer: PREVIOUS, target: PREVIOUS },
   ] as const)(
     'goes from a node of $source through tools of $saver and $restorer to a node of $target',
     async (sides) => {
@@ -79,27 +58,6 @@ describe.runIf(hasReleased).each(['backup', 'repository/'])('a %s', (name) => {
       await logdriveOk(['snapshot', 'restore', path, '-s', target.url], { run: await commandLineOf(sides.restorer) });
       await expectFilled(target.client);
       await expectJobAndGrowth(target);
-    },
-  );
-
-  test.for([LEVEL_MIN, FEATURE_LEVEL])(
-    'of a cluster at level %i is restored or refused by the previous release',
-    async (level) => {
-      await using source = await startNode('today', newFolder(), { featureLevelMax: level });
-      await using target = await startRegion(PREVIOUS);
-      await fillAll(source);
-      const path = join(newFolder(), name);
-      await source.command('snapshot', 'save', path);
-      const run = await commandLineOf(PREVIOUS);
-      const { code, stderr } = await logdrive(['snapshot', 'restore', path, '-s', target.url], { run });
-      if (level === LEVEL_MIN) {
-        expect(code, stderr).toBe(0);
-        await expectFilled(target.client);
-        await expectJobAndGrowth(target);
-      } else {
-        expect(stderr).toContain('backup format version 9 is not supported');
-        expect(await listOf(target.admin.listTopics())).toEqual([]);
-      }
     },
   );
 });
@@ -118,39 +76,18 @@ test.runIf(hasReleased).for([
   await expectJobAndGrowth(target);
 });
 
-test.runIf(hasReleased)('the previous release promotes a copy that keeps append times', async () => {
-  await using source = await startRegion('today');
-  await using target = await startRegion('today');
-  await source.admin.createTopic({ name: 'orders' });
-  await source.append('orders', 'a', 'b');
-  await copy(source, target, ['orders']);
-  await logdriveOk(['mirror', 'promote', '--to', target.url, '-t', 'orders'], { run: await commandLineOf(PREVIOUS) });
-  expect(await target.values('orders')).toEqual(['a', 'b']);
-  expect((await target.admin.describeTopic('orders')).timelines!.at(-1)).toMatchObject({ hasTimes: true });
-});
-
-test.runIf(hasReleased)('a copy in the previous release is promoted', async () => {
-  await using source = await startRegion('today');
-  await using target = await startRegion(PREVIOUS);
-  await source.admin.createTopic({ name: 'orders' });
-  await copy(source, target, ['orders']);
-  await logdriveOk(['mirror', 'promote', '--to', target.url, '-t', 'orders']);
-  await target.append('orders', 'a');
-  expect(await target.values('orders')).toEqual(['a']);
-});
-
-test.runIf(hasReleased)('the client refuses a node of 0.10.0, and names the step', async () => {
-  await using node = await startNode('0.10.0');
+test.runIf(hasReleased)('the client refuses a node of an earlier release, and names the step', async () => {
+  await using node = await startNode(BEFORE_PREVIOUS);
   const refusal = { code: 'UNSUPPORTED', message: expect.stringMatching(/upgrade/i) };
   await expect(connect(node.address)).rejects.toMatchObject(refusal);
 });
 
 describe.runIf(hasReleased).for([
-  { what: 'a node of 0.10.0', side: '0.10.0', config: {}, step: /upgrade/i },
+  { what: 'a node of an earlier release', side: BEFORE_PREVIOUS, config: {}, step: /upgrade/i },
   {
-    what: 'the previous release below level 16',
+    what: 'the previous release below the lowest level',
     side: PREVIOUS,
-    config: { featureLevelMax: 15 },
+    config: { featureLevelMax: LEVEL_MIN - 1 },
     step: /cluster upgrade/,
   },
 ] as const)('$what', ({ side, config, step }) => {

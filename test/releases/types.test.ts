@@ -9,12 +9,7 @@ import { hasReleased, MODULE_PATHS, Released } from '../support/released.ts';
 import { ReleasedTypes } from './support/interfaces.ts';
 
 /** The members that this release removes on purpose. Each has an upgrade note. */
-const REMOVED: readonly string[] = [
-  'WebhookOptions.idFrom',
-  'JobFilter.reason',
-  'DropOptions.reason',
-  'RedriveOptions.reason',
-];
+const REMOVED: readonly string[] = [];
 
 /** One line for each type, which compiles if the type has these members. */
 function checksOf(released: Released): readonly string[] {

@@ -122,7 +122,7 @@ test('all partitions come in one stream, or the one that is named; an event has 
   await until('three', () => all.events().length === 3);
   expect(new Set(all.events().map(({ data }) => data.partition))).toEqual(new Set([0, 1, 2]));
   expect(all.events().at(-1)?.id).toBe(idAt(1, 1, 1));
-  const resumed = await listen('/v1/topics/wide/records', { 'last-event-id': '2:1,0,1' });
+  const resumed = await listen('/v1/topics/wide/records', { 'last-event-id': idAt(1, 0, 1) });
   await until('one', () => resumed.events().length === 1);
   expect(resumed.events()).toMatchObject([{ id: idAt(1, 1, 1), data: { partition: 1 } }]);
   const one = await listen('/v1/topics/wide/records?partition=2&offset=0');
@@ -147,7 +147,7 @@ test('a stream of all partitions ends when one is added, and continues with all 
     producer: undefined,
     redirect: false,
   });
-  const second = await open('/v1/topics/orders/records?offset=latest', { 'last-event-id': '1:1' }, own.port);
+  const second = await open('/v1/topics/orders/records?offset=latest', { 'last-event-id': idAt(1) }, own.port);
   second.response.on('data', (chunk: Buffer) => {
     second.text += chunk.toString('utf8');
   });
@@ -163,8 +163,7 @@ describe('a stream is refused', () => {
     ['with a parameter that only a read has', 'orders?waitMs=5', {}, 400, 'INVALID'],
     ['at one offset of several partitions', 'wide?offset=5', {}, 400, 'INVALID'],
     ['in more partitions than a browser can name', 'huge', {}, 400, 'INVALID'],
-    ['with an event id of another topic', 'orders', { 'last-event-id': '9:0' }, 404, 'TOPIC_NOT_FOUND'],
-    ['with an event id of another stream', 'orders', { 'last-event-id': '1:0,0' }, 400, 'INVALID'],
+    ['with an event id that is an offset', 'orders', { 'last-event-id': '1' }, 400, 'INVALID'],
     ['with an event id that is none', 'orders', { 'last-event-id': 'x' }, 400, 'INVALID'],
     ['below what is stored', 'orders?offset=0', {}, 410, 'TRIMMED'],
   ])('%s', async (_, where, headers, status, code) => {

@@ -69,11 +69,10 @@ test.each(FOLLOWED)('the event id of %s resumes before the fork, and names the f
   expect(await eventsUntil('}\n\n', withIdleEvents, beyond)).toMatch(/event: problem\ndata: .*STALE_TOKEN/);
 });
 
-test('an event id of 0.11.0 resumes, and the next ids are cursors', async () => {
-  const { id } = await brokers[1]!.client().admin.describeTopic('shows');
-  for (const text of [await eventsUntil('"bob"', '/records', `${id}:2`), await eventsUntil('"bob"', STREAM, '1')]) {
-    expect([...text.matchAll(/id: (.+)\ndata/g)].map(([, each]) => each)).toEqual([expect.stringMatching(/^0\.3\./)]);
-  }
+test('an offset resumes a stream but not a topic, and the next ids are cursors', async () => {
+  const text = await eventsUntil('"bob"', STREAM, '1');
+  expect([...text.matchAll(/id: (.+)\ndata/g)].map(([, each]) => each)).toEqual([expect.stringMatching(/^0\.3\./)]);
+  expect((await send('GET /records', { accept: 'text/event-stream', 'last-event-id': '1' })).status).toBe(400);
 });
 
 test('HEAD, info and a fold have the tag of the append', async () => {

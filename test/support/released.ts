@@ -12,6 +12,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { type BuildOptions, buildSync } from 'esbuild';
+import { PREVIOUS_RELEASE } from '../../src/protocol/feature-level.ts';
 
 /** The entry points of the package, with today's types: programs written against a release compile with these too. */
 interface Modules {
@@ -97,7 +98,10 @@ export type Version = keyof typeof RELEASES;
 export const VERSIONS = Object.keys(RELEASES) as readonly Version[];
 
 /** The only release whose programs, clients and nodes work with today's. Of the others, only the data must open. */
-export const PREVIOUS: Version = '0.11.0';
+export const PREVIOUS: Version = PREVIOUS_RELEASE;
+
+/** The latest release whose nodes are refused. */
+export const BEFORE_PREVIOUS: Version = VERSIONS[VERSIONS.indexOf(PREVIOUS) - 1]!;
 
 export function commitOf(version: Version): string {
   return RELEASES[version].commit;

@@ -14,7 +14,7 @@ export async function put(client: Client, ...rows: readonly string[]): Promise<v
   }
 }
 
-/** Appends empty values without `isNull`, as a client of 0.11.0 does. From level 17 on, that works only in process. */
+/** Appends empty values without `isNull`, as releases before 0.12.0 did. That works only in process. */
 export async function appendUnmarked(client: Client, topic: string, rows: readonly string[]): Promise<void> {
   const records = rows
     .map((row) => row.split('='))

@@ -2,7 +2,6 @@
 // @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type Client, type ClientEvent, type Outbox, utf8 } from '../../src/client/index.ts';
-import { createBroker } from '../../src/index.ts';
 import type { Verdict } from '../../src/protocol/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 
@@ -174,16 +173,4 @@ test('a retry is a repeat at a later time and in another trace, and a rollback f
   await broker.advance(1_000);
   expect(await (await prepare('created', 'c')).commit()).toBe('repeated');
   await expectValues('created');
-});
-
-test('at feature level 16, a late commit() works, and records are not compared', async () => {
-  await using node = await createBroker({ storage: 'memory', listen: false, featureLevelMax: 16 });
-  await node.ready();
-  const old = node.client();
-  await old.admin.createTopic({ name: 'orders' });
-  const prepare = (value: string) => old.outbox('checkout', READING).prepare({ ...ORDER, value }, { ref: 'order-7' });
-  const first = await prepare('created');
-  await old.admin.decidePrepared('checkout', first.id, 'rollback');
-  expect(await first.commit()).toBe('delivered');
-  expect(await (await prepare('paid')).commit()).toBe('repeated');
 });

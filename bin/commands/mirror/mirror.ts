@@ -4,10 +4,9 @@ import { countOf, formatBytes, groupDigits } from '../../../src/base/format.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import { type Client, connect, createClient, nodePlatform } from '../../../src/client/index.ts';
 import { itemsOf } from '../../../src/config/text.ts';
-import { TOKEN_FLOOR_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { isCovered } from '../../../src/protocol/index.ts';
-import { expectLevelMin, hasFeatureLevel } from '../../../src/tools/copy/level-check.ts';
-import { PRODUCERS_START_OVER, TOKENS_START_OVER } from '../../../src/tools/copy/start-over.ts';
+import { expectLevelMin } from '../../../src/tools/copy/level-check.ts';
+import { PRODUCERS_START_OVER } from '../../../src/tools/copy/start-over.ts';
 import { runMirror } from '../../../src/tools/mirror/mirror.ts';
 import { type Promoted, promote } from '../../../src/tools/mirror/promotion.ts';
 import { demotedIn, reinstate, reinstateUnchecked } from '../../../src/tools/mirror/reinstatement.ts';
@@ -195,8 +194,7 @@ export const mirrorPromote: Command = {
   run: (invocation) =>
     withCluster(invocation, 'to', (target) =>
       failIfOmitted(invocation, async (omit) => {
-        const raisesTokens = await hasFeatureLevel(target, TOKEN_FLOOR_LEVEL);
-        print(invocation, await promote({ ...partsOf(invocation, target), omit }), raisesTokens);
+        print(invocation, await promote({ ...partsOf(invocation, target), omit }));
       }),
     ),
 };
@@ -229,9 +227,8 @@ export const mirrorSwitch: Command = {
       withCluster(invocation, 'to', (target) =>
         failIfOmitted(invocation, async (omit) => {
           const parts = { ...partsOf(invocation, target), omit, source, timeoutMs, force: invocation.isOn('force') };
-          const raisesTokens = await hasFeatureLevel(target, TOKEN_FLOOR_LEVEL);
           const { promoted, missed, changed } = await switchOver(parts);
-          print(invocation, promoted, raisesTokens);
+          print(invocation, promoted);
           failWith(invocation, [
             ...promoted.flatMap(lateAppends),
             ...missed.map(lateTopic),
@@ -293,11 +290,8 @@ function failWith({ terminal }: Invocation, problems: readonly string[]): void {
   if (problems.length > 0) throw new ExitError(EXIT_OTHER);
 }
 
-function print({ terminal, output }: Invocation, opened: readonly Promoted[], raisesTokens: boolean): void {
-  if (opened.length === 0) throw new UsageError('no topic of these is a copy');
-  const promoted = opened.map((one) =>
-    raisesTokens ? one : { ...one, warnings: [...one.warnings, TOKENS_START_OVER] },
-  );
+function print({ terminal, output }: Invocation, promoted: readonly Promoted[]): void {
+  if (promoted.length === 0) throw new UsageError('no topic of these is a copy');
   terminal.out.writeText(renderDocument(output, promoted, () => describe(promoted)));
   for (const line of new Set(promoted.flatMap(({ warnings }) => warnings))) terminal.caution(line);
   terminal.info(PRODUCERS_START_OVER);

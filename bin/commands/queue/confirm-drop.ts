@@ -5,7 +5,6 @@ import { countOf } from '../../../src/base/format.ts';
 import { UsageError } from '../../../src/base/usage-error.ts';
 import { type SelectionOptions, selectJobs } from '../../../src/client/admin/job-selection.ts';
 import type { Client, JobFilter } from '../../../src/client/index.ts';
-import { JOB_LISTS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { Invocation } from '../../cli/command.ts';
 import { askForName } from '../topic-remove.ts';
 import { namesOf } from './queue.ts';
@@ -14,19 +13,19 @@ const ERRORS_SHOWN_MAX = 10;
 
 /**
  * On a terminal, the user confirms the count.
- * @returns the filters of the drop's requests, which name the counted jobs if there was a count.
+ * @returns the filter of the drop, which names the counted jobs if there was a count.
  * @throws UsageError unless the drop is confirmed.
  */
 export async function confirmDrop(
   invocation: Invocation,
   { admin }: Client,
   selection: SelectionOptions,
-): Promise<readonly JobFilter[]> {
+): Promise<JobFilter> {
   const { terminal, process } = invocation;
   const { state, olderThanMs, newerThanMs } = selection;
   // The node refuses an age filter for other jobs than dead ones.
   const isRefused = state !== 'dead' && (olderThanMs ?? newerThanMs) !== undefined;
-  if (invocation.isOn('yes') || isRefused || process.stdin.isTTY !== true) return [selection];
+  if (invocation.isOn('yes') || isRefused || process.stdin.isTTY !== true) return selection;
   const [topic, queue] = namesOf(invocation);
   const { jobs, errors, undecided } = await selectJobs(admin, topic, queue, selection, Date.now());
   const common = [...errors].filter(([error]) => error !== '').sort(([, a], [, b]) => b - a);
@@ -42,6 +41,5 @@ export async function confirmDrop(
     const answer = await askForName(invocation, question, 'the name of the queue');
     if (answer !== queue) throw new UsageError(`nothing was dropped: the name typed was '${answer}'`);
   }
-  const { featureLevel = 0 } = await admin.cluster();
-  return featureLevel < JOB_LISTS_LEVEL ? jobs.map((job) => ({ job })) : [{ jobs }];
+  return { jobs };
 }

@@ -195,10 +195,9 @@ export const queueDrop: Command = {
     if ((state ?? filter.job ?? name) === undefined) throw new UsageError('--name, --job or --state is missing');
     await withClient(invocation, async (client) => {
       const isBulk = state !== undefined && (filter.job ?? name) === undefined;
-      const filters = isBulk ? await confirmDrop(invocation, client, { ...filter, state }) : [filter];
+      const confirmed = isBulk ? await confirmDrop(invocation, client, { ...filter, state }) : filter;
       const common = { ...(state !== undefined && { state }), ...name };
-      let records = 0;
-      for (const one of filters) records += await client.admin.dropJobs(topic, queue, { ...one, ...common });
+      const records = await client.admin.dropJobs(topic, queue, { ...confirmed, ...common });
       invocation.terminal.info(`Queue ${queue} of ${topic}:`);
       const text = `Dropped ${countOf(records, 'job')}.\n`;
       invocation.terminal.out.writeText(renderDocument(invocation.output, { topic, queue, records }, () => text));

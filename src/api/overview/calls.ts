@@ -25,9 +25,8 @@ const ROWS = {
     answer: { report: 'topicOverview[]' },
     isRepeatable: true,
   },
-  // A node of 0.11.0 reports the failures of groups only if `withFailures` asks for them.
   overview: {
-    fields: { points: 'count', withFailures: 'flag?' },
+    fields: { points: 'count' },
     answer: { report: 'nodeReport' },
     isRepeatable: true,
   },

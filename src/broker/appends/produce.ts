@@ -28,7 +28,6 @@ import {
 } from '../../partition/index.ts';
 import { arrivalOf, codecIn, withHeaderOf } from '../../protocol/compressed-batch.ts';
 import { type CopiedHeader, checkCopiedBatch, offsetsIn } from '../../protocol/copied-batch.ts';
-import { ETAGS_LEVEL, STREAM_VERSIONS_LEVEL } from '../../protocol/feature-level.ts';
 import { type AnyBatch, copyOf, HollowBatch, headOf, wholeOf, withWholeBatch } from '../../protocol/hollow-batch.ts';
 import {
   APPEND_TIMEOUT_MS,
@@ -48,14 +47,13 @@ import type { RecordCondition } from '../../protocol/stream-versions.ts';
 import type { AppendRequest, AppendResult, Caller } from '../api.ts';
 import { expectAppender, expectTimes, keptTimesOf } from '../copies/mirrored-topic.ts';
 import { asUnknown, failAsUnknown, isLeaderLost } from '../leaders/leader-requests.ts';
-import { expectLevel } from '../nodes/feature-level.ts';
 import type { Shedding } from '../nodes/shedding.ts';
 import type { ReadScheduler } from '../reads/read-scheduler.ts';
 import type { Admission } from './admission.ts';
 import { answerOf, withoutStreams } from './append-errors.ts';
 import { AppendTurns, type Turn } from './append-turns.ts';
 import { isClusterProducer } from './cluster-producers.ts';
-import { answeredLineage, hasEtag, partsOf, withoutEtags } from './etag-check.ts';
+import { answeredLineage, partsOf, withoutEtags } from './etag-check.ts';
 import { type JobAppend, type JobGate, mayHaveMarks, mayHaveOptions } from './job-appends.ts';
 import { type AdmittedAppend, MergedAppends } from './merged-appends.ts';
 import {
@@ -176,19 +174,16 @@ export class Produce {
         : checkBatch(route, batch, this.#limitsOf(request), origin);
     // The node's own appends were accepted earlier, and an embedded client checks its records itself.
     const isNew = mirrorEpoch === undefined && protocol !== 'kafka' && protocol !== 'in-process';
-    if (isNew && !(batch instanceof HollowBatch))
-      expectMarkedValues(route.topic, batch, this.#parts.host.catalog.level);
+    if (isNew && !(batch instanceof HollowBatch)) expectMarkedValues(route.topic, batch);
     if (offsetsIn(header) > header.recordCount) this.#expectThinnedAllowed(request);
     expectTimes(route.topic, request, (header as CopiedHeader).bundled?.length ?? 1);
     if (ifVersion !== undefined && 'bundled' in header) throw new LogError('INVALID', 'A bundle cannot use ifVersion.');
     if (ifVersion !== undefined && route.topic.streams !== true) throw withoutStreams(route.topic.name);
     if (Array.isArray(ifVersion)) this.#expectVersionList(ifVersion);
-    if (hasEtag(ifVersion)) expectLevel(this.#parts.host.catalog, ETAGS_LEVEL, 'An etag as a condition');
     return header;
   }
 
   #expectVersionList(versions: readonly RecordCondition[]): void {
-    expectLevel(this.#parts.host.catalog, STREAM_VERSIONS_LEVEL, 'ifVersions');
     if (versions.length > 0 && versions.every(([, version]) => typeof version === 'string' || version >= 0)) return;
     const what = 'ifVersions has pairs of a record and a version, and excludes ifVersion.';
     throw new LogError('INVALID', `${what} ifEtags has one entry for each version.`);
@@ -567,7 +562,6 @@ function conditionsOf(
     isAnywhere,
     isFence,
     mirrorEpoch,
-    jobOrigin,
     shortSequence,
     isCompared,
     placedBy,
@@ -577,10 +571,8 @@ function conditionsOf(
   partitions: number,
   appendTimes: readonly number[] | undefined,
 ): JobAppend['demands'] {
-  // A node of 0.11.0 forwards this condition for a list of named jobs on a topic with streams.
-  const condition = jobOrigin === 'list' && ifVersion === 'new' ? 'each-new' : ifVersion;
   const demands: JobAppend['demands'] = {
-    ifVersion: condition,
+    ifVersion,
     isAnywhere,
     isCopy: mirrorEpoch !== undefined,
     appendTimes,

@@ -9,7 +9,6 @@ import type { Route } from '../../node/index.ts';
 import { crc32c, misplacedIn } from '../../partition/index.ts';
 import { checkCopiedBatch } from '../../protocol/copied-batch.ts';
 import { unmarkedError, withNullTombstones } from '../../protocol/empty-values.ts';
-import { MARKED_VALUES_LEVEL } from '../../protocol/feature-level.ts';
 import { type AnyBatch, HollowBatch } from '../../protocol/hollow-batch.ts';
 import {
   type BatchHeader,
@@ -17,7 +16,6 @@ import {
   decodeRecords,
   type KeyedRecord,
   LogError,
-  MIRROR_STATE_TOPIC,
   type NewRecord,
   visitKeys,
 } from '../../protocol/index.ts';
@@ -92,12 +90,9 @@ export function storedBatchOf(
 /**
  * Refuses a native client's empty value that does not say whether it deletes its key. Records that a cluster has
  * accepted earlier must not get this check.
- * @param level The cluster's feature level.
  */
-export function expectMarkedValues({ name, compaction }: CatalogTopic, batch: Uint8Array, level: number): void {
-  if (compaction === undefined || level < MARKED_VALUES_LEVEL) return;
-  // The mirror and the promotion of 0.11.0 delete their rows with such values, and must not fail halfway.
-  if (name === MIRROR_STATE_TOPIC) return;
+export function expectMarkedValues({ name, compaction }: CatalogTopic, batch: Uint8Array): void {
+  if (compaction === undefined) return;
   const { count, details } = refusedKeysIn(
     batch,
     (_key, { isTombstone, isNull }) => isTombstone && isNull === undefined,

@@ -50,7 +50,7 @@ export function expectTimes(
     throw new LogError('INVALID', 'appendTimes needs mirrorEpoch.');
   if (mirrorOf(topic)?.hasTimes !== true || appendTimes?.length === batches) return;
   const what = `Topic "${topic.name}" keeps the append times of its source, so appendTimes needs one for each batch.`;
-  throw new LogError('INVALID', `${what} Copy it with logdrive 0.12.0 or later.`, { details: { topic: topic.name } });
+  throw new LogError('INVALID', what, { details: { topic: topic.name } });
 }
 
 /** @throws LogError PRODUCER_FENCED if the topic is a copy with another epoch. */

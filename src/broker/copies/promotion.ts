@@ -16,20 +16,15 @@
  * ever lies between the reported tail and the new timeline.
  */
 import type { Random } from '../../base/env.ts';
-import type { Catalog, CatalogCommand, CatalogOutcome, CatalogTopic } from '../../machines/index.ts';
-import { describesTimes } from '../../protocol/copied-times.ts';
-import { COPIED_TIMES_LEVEL } from '../../protocol/feature-level.ts';
-import { type FieldsOf, LogError, type MirrorMark, type Timeline, type TopicInfo } from '../../protocol/index.ts';
+import type { CatalogCommand, CatalogOutcome, CatalogTopic } from '../../machines/index.ts';
+import { type FieldsOf, LogError, type MirrorMark, type TopicInfo } from '../../protocol/index.ts';
 import { failAsUnknown } from '../leaders/leader-requests.ts';
-import { expectLevel } from '../nodes/feature-level.ts';
 import { expectEpoch } from './mirrored-topic.ts';
 import { raiseTokenFloor } from './token-floor.ts';
 
 export interface PromotionParts {
   readonly random: Random;
   nowMs(): number;
-  /** The feature level of the cluster. */
-  level(): number;
   /** The topic in this node's catalog. @throws LogError TOPIC_NOT_FOUND */
   topic(): CatalogTopic;
   /** Resolves once this node has applied the command. */
@@ -46,17 +41,7 @@ export function randomTimelineNumber(random: Random, min: number): number {
   return min + random.bytes(NUMBER_BYTES).reduce((sum, byte) => sum * 256 + byte, 0);
 }
 
-/** A node of 0.11.0 would forget the newer fields of a copy and of its timelines. @throws LogError UNSUPPORTED */
-export function expectKnownCopy(
-  catalog: Pick<Catalog, 'level'>,
-  mirror: MirrorMark | undefined,
-  timelines: readonly Timeline[] = [],
-): void {
-  if ((mirror?.hasTimes ?? mirror?.takenAtMs) !== undefined || timelines.some(describesTimes))
-    expectLevel(catalog, COPIED_TIMES_LEVEL, 'A copy with append times');
-}
-
-/** The tools of 0.11.0 send a described mark back, and would refuse its newer fields. */
+/** The mark as the description of a topic shows it. */
 export function describedMark({
   hasTimes,
   takenAtMs: _,

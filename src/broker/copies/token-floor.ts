@@ -9,13 +9,10 @@
  */
 import type { CatalogCommand, CatalogOutcome } from '../../machines/index.ts';
 import type { NodeContext } from '../../node/index.ts';
-import { TOKEN_FLOOR_LEVEL } from '../../protocol/feature-level.ts';
 
 const EPOCH_MS = Date.UTC(2026, 0);
 
 export interface TokenFloorParts {
-  /** The feature level of the cluster. */
-  level(): number;
   nowMs(): number;
   change(command: CatalogCommand): Promise<CatalogOutcome>;
 }
@@ -25,13 +22,12 @@ function floorAt(nowMs: number): number {
   return Math.max(Math.floor(nowMs), (Math.floor(nowMs) - EPOCH_MS) * 1000);
 }
 
-/** Does nothing below TOKEN_FLOOR_LEVEL. */
-export async function raiseTokenFloor({ level, nowMs, change }: TokenFloorParts): Promise<void> {
-  if (level() >= TOKEN_FLOOR_LEVEL) await change({ kind: 'raise-tokens', floor: floorAt(nowMs()) });
+export async function raiseTokenFloor({ nowMs, change }: TokenFloorParts): Promise<void> {
+  await change({ kind: 'raise-tokens', floor: floorAt(nowMs()) });
 }
 
 /** To be called when this node begins to lead a log. @returns a function that gives the current floor, or 0. */
 export function tokenFloorOf({ env, host }: Pick<NodeContext, 'env' | 'host'>, groupId: number): () => number {
   const own = host.get(groupId)?.rejoining.mayHaveLostEntries === true ? floorAt(env.clock.nowMs()) : 0;
-  return () => (host.catalog.level < TOKEN_FLOOR_LEVEL ? 0 : Math.max(own, host.catalog.tokenFloor));
+  return () => Math.max(own, host.catalog.tokenFloor);
 }

@@ -39,13 +39,6 @@ export function obstaclesTo({ nodeId, options, directory, peers, host }: Feature
   return obstacles;
 }
 
-/** @param what The subject of the message. @throws LogError UNSUPPORTED */
-export function expectLevel({ level: actual }: Pick<Catalog, 'level'>, level: number, what: string): void {
-  if (actual >= level) return;
-  const remedy = 'Upgrade all nodes, and run `logdrive cluster upgrade`.';
-  throw new LogError('UNSUPPORTED', `${what} needs feature level ${level}. ${remedy}`);
-}
-
 /** The level that a cluster commits before it serves. */
 export function startingLevel({ directory }: FeatureLevelParts): number {
   return Math.max(LEVEL_MIN, directory.initialLevel);

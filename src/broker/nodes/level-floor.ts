@@ -36,7 +36,7 @@ export class LevelFloor {
     return this.#parts.host.catalog.level >= LEVEL_MIN;
   }
 
-  /** A follower asks for the rise too, because a leader of 0.11.0 waits for such a request. */
+  /** A follower asks for the rise too, because a leader of the previous release waits for such a request. */
   tick(): void {
     const { host, isCatalogCurrent, change, onHeld } = this.#parts;
     if (this.isReached) return;

@@ -25,7 +25,7 @@ import {
   MEMBERS_MAX,
 } from '../../machines/index.ts';
 import type { Host, Routes } from '../../node/index.ts';
-import { LEVEL_MIN, TOKEN_FLOOR_LEVEL } from '../../protocol/feature-level.ts';
+import { LEVEL_MIN, PREVIOUS_RELEASE } from '../../protocol/feature-level.ts';
 import {
   type ClusterInfo,
   FEATURE_LEVEL,
@@ -41,7 +41,6 @@ import { raiseTokenFloor } from '../copies/token-floor.ts';
 import { asUnknown } from '../leaders/leader-requests.ts';
 import { limitReached } from '../limit-reached.ts';
 import { topicsWithExtraReplicas } from '../topics/replica-counts.ts';
-import { expectLevel } from './feature-level.ts';
 
 export interface NodeOperationsParts {
   readonly self: Omit<NodeInfo, 'url' | 'partitionsLed' | 'isUp' | 'state'> & ClientUrls;
@@ -84,8 +83,8 @@ export class NodeOperations
   admits(peer: Parameters<PeerHandler['admits']>[0]): true | string {
     const { host } = this.#parts;
     if (peer.featureLevel < LEVEL_MIN) {
-      const steps = 'stop all nodes and start them with this release, or first upgrade the cluster to 0.11.0';
-      return `node ${peer.nodeId} runs a release before 0.11.0, which cannot share a cluster with this one: ${steps}`;
+      const steps = `stop all nodes and start them with this release, or first upgrade the cluster to ${PREVIOUS_RELEASE}`;
+      return `node ${peer.nodeId} runs a release before ${PREVIOUS_RELEASE}, which cannot share a cluster with this one: ${steps}`;
     }
     const clusterId = this.#parts.clusterId();
     if (clusterId === undefined) return true;
@@ -220,10 +219,9 @@ export class NodeOperations
   }
 
   async raiseFencingTokens(): Promise<object> {
-    const { env, host, routes, change } = this.#parts;
+    const { env, routes, change } = this.#parts;
     routes.expectMember();
-    expectLevel(host.catalog, TOKEN_FLOOR_LEVEL, 'Raising the fencing tokens');
-    await raiseTokenFloor({ level: () => host.catalog.level, nowMs: () => env.clock.nowMs(), change });
+    await raiseTokenFloor({ nowMs: () => env.clock.nowMs(), change });
     return {};
   }
 

@@ -27,7 +27,6 @@ import {
 } from '../../machines/index.ts';
 import { type InternalTopic, type ReadLevels, waitApplied } from '../../node/index.ts';
 import type { Partition } from '../../partition/index.ts';
-import { LOST_RECORDS_LEVEL } from '../../protocol/feature-level.ts';
 import {
   type ArchivedPart,
   checkedGrowths,
@@ -57,7 +56,7 @@ import { checkReplay } from '../appends/replay-check.ts';
 import { setGrowths } from '../copies/copied-growths.ts';
 import { setDemotion } from '../copies/demotion.ts';
 import { expectWriter } from '../copies/mirrored-topic.ts';
-import { describedMark, expectKnownCopy, type PromotionParts, promote } from '../copies/promotion.ts';
+import { describedMark, type PromotionParts, promote } from '../copies/promotion.ts';
 import { failAsUnknown, LeaderRequests } from '../leaders/leader-requests.ts';
 import { limitReached } from '../limit-reached.ts';
 import { expectCurrentCatalog } from '../nodes/catalog-sync.ts';
@@ -176,7 +175,6 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     const planned = { name, compaction, streams };
     if (archive !== undefined) await this.#expectNewArchivedTopic(planned);
     const policies = { retention, compaction, firstOffsets, streams, streamsFrom, archive, kafka } as const;
-    expectKnownCopy(this.#parts.host.catalog, mirror, timelines);
     const copy = { mirror, timelines, growths };
     const command = { kind: 'create-topic', name, partitions, replicas, ...policies, ...copy } as const;
     let outcome = await this.change(command, deadlineMs);
@@ -407,7 +405,6 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     if (timelines !== undefined && mirror.isPromoted === true) {
       throw invalid('Only a copy takes the timelines of its source. To promote it, use promoteTopic.');
     }
-    expectKnownCopy(this.#parts.host.catalog, mirror, timelines);
     const id = topicId ?? this.#parts.host.catalog.topic(topic)?.id;
     const command = { kind: 'set-mirror', name: topic, mirror, again, timelines, topicId } as const;
     const outcome = await this.change(command, this.#deadline());
@@ -447,8 +444,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     };
     const topic = (): CatalogTopic => routes.topic({ name });
     const change = (command: CatalogCommand): Promise<CatalogOutcome> => this.change(command, deadlineMs);
-    const level = (): number => host.catalog.level;
-    return { random: env.random, nowMs: () => env.clock.nowMs(), level, topic, change, finalTail };
+    return { random: env.random, nowMs: () => env.clock.nowMs(), topic, change, finalTail };
   }
 
   /** Resolves when the change is committed. The new replicas are created and catch up afterward. */
@@ -620,7 +616,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
 
   #lacksMark({ streams, wasSwitched, hasLostRecords }: CatalogTopic): boolean {
     const hasStreams = (streams ?? wasSwitched) === true;
-    return hasStreams && hasLostRecords !== true && this.#parts.host.catalog.level >= LOST_RECORDS_LEVEL;
+    return hasStreams && hasLostRecords !== true;
   }
 
   async takeSnapshot({ topic, partition }: FieldsOf<'takeSnapshot'>): Promise<ResultOf<'takeSnapshot'>> {

@@ -81,7 +81,7 @@ import {
   type TopicDifference,
   type TopicSpec,
 } from './topic-spec.ts';
-import { asksToKeep, growTopic, type TopicUpdate, TopicUpdater, topicUpdateOf } from './topic-update.ts';
+import { asksToKeep, type TopicUpdate, TopicUpdater, topicUpdateOf } from './topic-update.ts';
 import { type HandledTarget, type WhenHandledOptions, whenHandled } from './when-handled.ts';
 
 export interface SnapshotInfo {
@@ -1009,10 +1009,8 @@ export class ClientAdmin implements Admin {
   ): Promise<void> {
     checkOptions('setPartitions()', options, { anyOrder: true, signal: true });
     const { anyOrder, signal } = options;
-    checkedFields('setPartitions', { topic, partitions, anyOrder });
-    const before = await this.#run('describeTopic', { topic }, { signal });
     this.#directory.forget(topic);
-    await growTopic(this.#requests, before, { partitions, anyOrder }, { signal });
+    await this.#run('setPartitions', { topic, partitions, anyOrder }, { signal });
   }
 
   async enableStreams(topic: string, options?: AdminCallOptions): Promise<void> {

@@ -3,8 +3,7 @@
  * lowered, every change only increases a value, so their order does not matter. The last limits of the archive win,
  * because they delete no record.
  */
-import { LEVEL_MIN } from '../../protocol/feature-level.ts';
-import { amountKept, type FieldsOf, LogError, RETENTION_NAMES, shown, type TopicInfo } from '../../protocol/index.ts';
+import { amountKept, LogError, RETENTION_NAMES, shown, type TopicInfo } from '../../protocol/index.ts';
 import { checkOptions } from '../connection/options.ts';
 import type { RequestOptions, Requests } from '../connection/requests.ts';
 import { differencesOf, type RetentionSpec, type TopicSpec } from './topic-spec.ts';
@@ -28,25 +27,6 @@ export function topicUpdateOf(update: boolean | TopicUpdate): TopicUpdate | unde
     if (typeof flag !== 'boolean') throw new LogError('INVALID', `${name} is true or false, not ${shown(flag)}.`);
   }
   return update;
-}
-
-/** Adds partitions to a topic. The node refuses a growth that could reorder the records of a key. */
-export async function growTopic(
-  requests: Requests,
-  topic: TopicInfo,
-  fields: Pick<FieldsOf<'setPartitions'>, 'partitions' | 'anyOrder'>,
-  options?: RequestOptions,
-): Promise<void> {
-  if (fields.partitions > topic.partitions.length) await expectListedGrowth(requests, topic.name, options);
-  await requests.run('setPartitions', { topic: topic.name, ...fields }, options);
-}
-
-/** Nodes of 0.11.0 also serve below LEVEL_MIN. There they add partitions without keeping the order of keys. */
-async function expectListedGrowth(requests: Requests, topic: string, options?: RequestOptions): Promise<void> {
-  const { featureLevel = 0 } = await requests.run('cluster', {}, options);
-  if (featureLevel >= LEVEL_MIN) return;
-  const what = `The cluster is below feature level ${LEVEL_MIN}, so adding partitions to topic "${topic}" could reorder`;
-  throw new LogError('UNSUPPORTED', `${what} the records of a key. Run \`logdrive cluster upgrade\` first.`);
 }
 
 /** Whether the spec says how long records must stay. */
@@ -84,7 +64,7 @@ export class TopicUpdater {
     await this.#growUnless(
       before,
       (info) => !addPartitions || info.partitions.length >= partitions,
-      () => growTopic(this.#requests, before, { partitions }, this.#options),
+      () => this.#requests.run('setPartitions', { topic: before.name, partitions }, this.#options),
     );
     await this.#growUnless(
       before,

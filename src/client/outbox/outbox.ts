@@ -43,7 +43,7 @@ import {
   whenChecked,
 } from '../records/record.ts';
 import { expectUncompacted } from '../records/unmarked.ts';
-import { jobOptionsOf, type NewJobOptions, withNameRule } from '../topic/enqueue.ts';
+import { jobOptionsOf, type NewJobOptions } from '../topic/enqueue.ts';
 import { type KeyOf, type TopicOrName, typedTopicOf, type ValueOf } from '../topic/topic-record.ts';
 import { PreparedAttempts } from './prepared.ts';
 
@@ -470,7 +470,7 @@ function jsonOf(
       ...(keyBytes !== undefined && { keyBase64: base64Of(keyBytes) }),
       ...(headers !== undefined && { headers: hasBytes(headers) ? headerListOf(encodeHeaders(headers)) : headers }),
       ...(timestamp !== undefined && { timestamp }),
-      ...withNameRule(jobOptionsOf(job, keyBytes, nowMs)),
+      ...jobOptionsOf(job, keyBytes, nowMs),
     };
   });
   if (actualBytes <= PREPARED_BYTES_MAX) return { plain, encoded, unmarked };

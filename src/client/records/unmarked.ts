@@ -1,5 +1,6 @@
 /**
- * Keeps empty values without `isNull` out of compacted topics. Nodes do that too, but only from MARKED_VALUES_LEVEL on.
+ * Keeps empty values without `isNull` out of compacted topics. Nodes do that too, but a list may be partly stored by
+ * then, and an embedded broker does not check its own client.
  */
 import { isUnmarked, unmarkedError } from '../../protocol/empty-values.ts';
 import type { NewRecord, TopicInfo } from '../../protocol/index.ts';

@@ -16,7 +16,7 @@ import {
   type RecordScratch,
   typeNameOf,
 } from '../records/record.ts';
-import { jobOptionsOf, type NewJobOptions, withNameRule } from '../topic/enqueue.ts';
+import { jobOptionsOf, type NewJobOptions } from '../topic/enqueue.ts';
 import { encodeJobList } from '../topic/job-list.ts';
 import { type KeyOf, type TopicOrName, typedTopicOf, type ValueOf } from '../topic/topic-record.ts';
 
@@ -60,7 +60,7 @@ export async function encodeScheduled(host: SenderHost, given: AnyScheduledRecor
   const { topic, record } = contentOf(given);
   record.ownHeaders = record.headers.length;
   record.timestampMs = platform.clock.nowMs();
-  const options = withNameRule(jobOptionsOf(given, record.key, record.timestampMs));
+  const options = jobOptionsOf(given, record.key, record.timestampMs);
   const isJobList = Object.keys(options).length > 0;
   const batch = isJobList
     ? encodeJobList(host, [{ record, options }])

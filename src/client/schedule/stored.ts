@@ -3,7 +3,7 @@
 import { base64Of, headerListOf } from '../../base/record-json.ts';
 import { isUnmarked } from '../../protocol/empty-values.ts';
 import { type FieldsOf, JOB_OPTION_NAMES, LogError, shown, TIME_MS_MAX } from '../../protocol/index.ts';
-import { expectZoneName, type Times } from '../../protocol/schedule/index.ts';
+import type { Times } from '../../protocol/schedule/index.ts';
 import { checkOptions, type OptionNames } from '../connection/options.ts';
 import type { TopicDirectory } from '../connection/topic-directory.ts';
 import { expectUncompacted } from '../records/unmarked.ts';
@@ -28,8 +28,6 @@ export async function storeFieldsOf(
     ['topic', 'key', 'value', 'isNull', 'headers', ...JOB_OPTION_NAMES].map((name) => [name, true]),
   );
   checkOptions('The record of storeSchedule()', given, names as OptionNames<AnyScheduledRecord>);
-  // A node of 0.11.0 would accept an abbreviation.
-  expectZoneName(timeZone);
   const { topic, record } = contentOf(given);
   if (typeof topic !== 'string') throw new LogError('INVALID', `The topic of a record is ${shown(topic)}.`);
   const { key, value, isNull, headers } = record;

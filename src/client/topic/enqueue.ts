@@ -89,14 +89,6 @@ export function jobOptionsOf(
 }
 
 /**
- * Makes the default of `keepNameMs` explicit. Without the field, a node of 0.11.0 would turn the name into a stream on
- * a topic with streams, and the name would stay taken after its job has ended.
- */
-export function withNameRule(options: JobOptions): JobOptions {
-  return options.name === undefined ? options : { keepNameMs: 0, ...options };
-}
-
-/**
  * The fields of a request for the job with this name.
  * @param codec Encodes the key. Without one, the key is text or bytes.
  * @throws LogError INVALID

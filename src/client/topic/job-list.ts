@@ -35,7 +35,7 @@ import {
   typeNameOf,
 } from '../records/record.ts';
 import { expectMarked } from '../records/unmarked.ts';
-import { type Enqueued, type EnqueueOptions, jobOptionsOf, type NewJob, withNameRule } from './enqueue.ts';
+import { type Enqueued, type EnqueueOptions, jobOptionsOf, type NewJob } from './enqueue.ts';
 
 /** The error of a list of which some partitions have taken their jobs. Its code is that of the first failure. */
 export class PartlyEnqueued extends LogError {
@@ -238,7 +238,7 @@ function encodeJob<V, K>(
   const scratch = newScratch();
   encodeInto(scratch, content, codec, host);
   const record = ownedCopy(scratch);
-  const options = withNameRule(jobOptionsOf(job, record.key, host.platform.clock.nowMs(), common));
+  const options = jobOptionsOf(job, record.key, host.platform.clock.nowMs(), common);
   return { index, record, options, target: chosenPartition(content) ?? routingKeyOf({ key: record.key, name }) };
 }
 

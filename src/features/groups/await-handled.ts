@@ -4,9 +4,7 @@ import { sleep } from '../../base/sleep.ts';
 import type { Context } from '../../broker/feature.ts';
 import { REQUEST_MS } from '../../broker/leaders/leader-requests.ts';
 import { expectCurrentCatalog } from '../../broker/nodes/catalog-sync.ts';
-import { expectLevel } from '../../broker/nodes/feature-level.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
-import { HANDLED_WAITS_LEVEL } from '../../protocol/feature-level.ts';
 import {
   type FieldsOf,
   type Handled,
@@ -41,7 +39,6 @@ export async function awaitHandled(
   if ((token === undefined) === (topic === undefined)) {
     throw new LogError('INVALID', 'Name either the token of a record or a topic, for which the group is awaited.');
   }
-  expectLevel(context.host.catalog, HANDLED_WAITS_LEVEL, 'Waiting for a consumer group');
   const wait = { kind: 'handled', group, waitMs: Math.min(waitMs, WAIT_MS_MAX) } as const;
   if (topic === undefined) return await awaitToken(context, parseReadToken(token), wait, calls);
   const request = { ...wait, ...(await tailsOf(context, topic)), term: 0 };

@@ -57,8 +57,6 @@ export interface JobChange {
   readonly copy?: { readonly group: number; readonly offset?: number | undefined } | undefined;
   /** Only jobs whose whole error is this string. */
   readonly error?: string | undefined;
-  /** Only jobs whose error contains this string. Only a node of 0.11.0 sends it, for its own clients. */
-  readonly reason?: string | undefined;
   readonly olderThanMs?: number | undefined;
   readonly newerThanMs?: number | undefined;
   /** Reopens a postponed job even if it has no answer. */
@@ -142,11 +140,10 @@ const ROWS = {
     answer: {},
     isRepeatable: true,
   },
-  // `withBlockers` is ignored, but a leader of 0.11.0 names blockers only if it is set.
   'list-jobs': {
     method: 'take',
     form: 'list',
-    fields: { groupId: 'count', queue: 'text', list: 'jobPage', withBlockers: 'flag?' },
+    fields: { groupId: 'count', queue: 'text', list: 'jobPage' },
     answer: { jobs: 'partitionJob[]' },
     isRepeatable: true,
   },
@@ -224,11 +221,10 @@ const ROWS = {
     },
     isRepeatable: false,
   },
-  // `withOptions` is ignored, but a leader of 0.11.0 exports the options of jobs only if it is set.
   'export-jobs': {
     method: 'take',
     form: 'exportFrom',
-    fields: { groupId: 'count', queue: 'text', exportFrom: 'count', withOptions: 'flag?', view: 'count?' },
+    fields: { groupId: 'count', queue: 'text', exportFrom: 'count', view: 'count?' },
     answer: { page: 'exportPage' },
     isRepeatable: true,
   },
@@ -353,7 +349,6 @@ const ROWS = {
       mayLead: 'flag?',
       needsHandler: 'flag?',
       prefetched: 'count?',
-      marksLast: 'flag?',
       lastAttempts: 'jobRange[]?',
       lastAttemptsOfStep: 'jobRange[]?',
       nowMs: 'count?', // the leader's time, if jobs were taken

@@ -26,7 +26,6 @@ import {
   type TopicRight,
   withoutJobOptions,
 } from '../../protocol/index.ts';
-import { optionsOfRun } from '../../protocol/schedule/index.ts';
 
 const FIELDS = ['key', 'keyBase64', 'value', 'valueBase64', 'isNull', 'headers', ...JOB_OPTION_NAMES];
 /** Nodes act on these headers, and what they permit depends on the caller. */
@@ -42,8 +41,8 @@ export function jobOf(json: unknown, nowMs: number = TIME_MS_MAX): NewJob {
 }
 
 /**
- * Returns the form in which a record is stored. That form has no `isNull`, because the previous release would refuse to
- * run it. A run deletes the key of an empty value from a compacted topic.
+ * Returns the form in which a record is stored. That form has no `isNull`, so a run
+ * deletes the key of an empty value from a compacted topic.
  * @throws LogError INVALID, TOO_LARGE
  */
 export function storedRecordOf({ record: { key, value, headers = [] }, options }: NewJob): ScheduleTemplate {
@@ -63,7 +62,7 @@ export function storedRecordOf({ record: { key, value, headers = [] }, options }
 }
 
 /** Refuses now what the topic would refuse at each run. @throws LogError INVALID, TOO_LARGE */
-export function expectAppendable({ env, host, options }: Context, topic: CatalogTopic, job: NewJob): void {
+export function expectAppendable({ env, options }: Context, topic: CatalogTopic, job: NewJob): void {
   const { isNull } = job.record;
   if (isNull === false || (isNull === true && topic.compaction === undefined)) {
     const what = 'A stored schedule accepts isNull only as true, to delete a key of a compacted topic.';
@@ -74,7 +73,7 @@ export function expectAppendable({ env, host, options }: Context, topic: Catalog
   jobRecord(topic, job, 'list', nowMs);
   const { batch } = batchOf(job, nowMs, nowMs);
   checkBatch({ topic, partition: topic.partitions[0]! }, batch, options);
-  expectMarkedValues(topic, batch, host.catalog.level);
+  expectMarkedValues(topic, batch);
 }
 
 /** A record with options is a list of one job, which counts as appended even if its name is taken. */
@@ -85,7 +84,7 @@ export function batchOf(
 ): Pick<AppendRequest, 'batch' | 'isJobList'> {
   const isJobList = Object.keys(options).length > 0;
   const own = record.headers ?? [];
-  const ofJob = isJobList ? [enqueueHeaderOf(optionsOfRun(options))] : [];
+  const ofJob = isJobList ? [enqueueHeaderOf(options)] : [];
   const hasRoom = own.length + ofJob.length < RECORD_HEADERS_MAX;
   const headers = [...own, ...(hasRoom ? [{ key: DUE_HEADER, value: Buffer.from(String(dueMs)) }] : []), ...ofJob];
   return { batch: encodeRecordBatch([{ ...record, headers }], { nowMs, crc32c }), isJobList };

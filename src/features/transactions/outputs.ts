@@ -141,7 +141,7 @@ function batchOf(
     const batch = permissions.allowed(route.topic.name, encoded(route.topic, some, context.env.clock.nowMs()));
     expectTarget(route.topic);
     checkBatch(route, batch, ANY_SIZE);
-    expectMarkedValues(route.topic, batch, context.host.catalog.level);
+    expectMarkedValues(route.topic, batch);
     expectNoJobNames(route.topic, batch);
     if (some.some(isDelayed)) expectQueue(route.topic);
     return batch;

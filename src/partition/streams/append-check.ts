@@ -17,8 +17,6 @@ import { visitStreams } from './stream-records.ts';
  */
 export type WantedVersion =
   Offset | 'new' | { readonly began: Offset; readonly marked?: Offset | undefined } | readonly RecordVersion[];
-/** `each-new` admits a batch for several streams, if all of them are new. */
-export type AppendCondition = WantedVersion | 'each-new';
 
 export type StreamRefusal =
   /** `at` lists the refused records by their index in the batch. */
@@ -42,7 +40,7 @@ export function refusalOf(
   streams: StreamIndex,
   batch: Uint8Array,
   logStart: Offset,
-  wanted: AppendCondition | undefined,
+  wanted: WantedVersion | undefined,
 ): Refused | undefined {
   const isWithoutEnds = !streams.hasClosed && !(readBatchHeader(batch).recordCount > 1 && mayHaveMarkers(batch));
   if (wanted === undefined && isWithoutEnds && !streams.isFull) return undefined;
@@ -52,7 +50,6 @@ export function refusalOf(
   let by: Offset | undefined;
   const unknown: number[] = [];
   let [name, isOther, at]: [Uint8Array | undefined, boolean, number] = [undefined, false, 0];
-  let existing: { readonly version: Offset | undefined; readonly last: Offset } | undefined;
   const first = firstOffsetOf(batch);
   let found: { readonly key: Uint8Array; readonly row: ReturnType<StreamIndex['row']> } | undefined;
   visitStreams(batch, (offset, key, mark) => {
@@ -65,7 +62,6 @@ export function refusalOf(
     if (found?.key !== key) found = { key, row: streams.row(key, logStart) };
     const { row } = found;
     if (row === undefined) unknown.push(at);
-    else if (!row.isDeleted) existing ??= { version: row.version, last: row.last };
     const isClosedHere = ended.size === 0 ? undefined : ended.get(nameOf(key));
     if (mark === MARKS.close) ended.set(nameOf(key), true);
     if (!(isClosedHere ?? row?.isClosed === true)) return;
@@ -75,9 +71,6 @@ export function refusalOf(
   if (closed.length > 0) return { refusal: { kind: 'stream-closed', at: closed }, by };
   if (unknown.length > 0 && streams.isFull) return { refusal: { kind: 'streams-full', at: unknown }, by: undefined };
   if (wanted === undefined) return undefined;
-  if (wanted === 'each-new') {
-    return existing && { refusal: { kind: 'version', actual: existing.version }, by: existing.last };
-  }
   if (isVersionList(wanted)) return conflictIn(streams, batch, logStart, wanted);
   if (name === undefined || isOther) return { refusal: { kind: 'many-streams' }, by: undefined };
   const row = streams.row(name, logStart);
@@ -91,7 +84,7 @@ export function refusalOf(
   return { refusal: { kind: 'version', actual }, by: row?.last };
 }
 
-export function isVersionList(wanted: AppendCondition | undefined): wanted is readonly RecordVersion[] {
+export function isVersionList(wanted: WantedVersion | undefined): wanted is readonly RecordVersion[] {
   return Array.isArray(wanted);
 }
 

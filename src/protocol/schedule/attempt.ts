@@ -1,5 +1,4 @@
 /** How a run is attempted, whether by a process of an application or by the cluster. */
-import type { JobOptions } from '../job-options.ts';
 import { partitionOfKey } from '../key-partition.ts';
 import type { Target } from './state.ts';
 
@@ -7,11 +6,6 @@ import type { Target } from './state.ts';
 export const RETRY_MS_MIN = 1_000;
 export const RETRY_MS_MAX = 60_000;
 export const FAILURE_CHARS_MAX = 500;
-
-/** On a topic with streams, a node of 0.11.0 would keep a name without `keepNameMs` taken after the first run. */
-export function optionsOfRun(options: JobOptions): JobOptions {
-  return options.name === undefined ? options : { keepNameMs: 0, ...options };
-}
 
 /** @param key The routing key of the record, or else the name of the schedule. */
 export function newTarget(

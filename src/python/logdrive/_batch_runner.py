@@ -205,7 +205,7 @@ class BatchRunner:
         return failure
 
     async def _expect_marked(self, output: list[Json]) -> None:
-        """Refuse an unmarked empty value for a compacted topic, which nodes below feature level 17 would accept."""
+        """Refuse an unmarked empty value for a compacted topic, as a failure of the batch."""
         for topic in {fields["topic"] for fields in output if is_unmarked(fields)} - self._uncompacted:
             if (await self._member._transport.send(Request("GET", route("topics", topic)))).get("compaction"):
                 raise unmarked_error(topic)

@@ -66,7 +66,7 @@ class GrowthGate:
         interval = CHECK_INTERVAL if self._tails(partition)[:1] == [math.inf] else _REFRESH_INTERVAL
         if time.monotonic() - self._described_at >= interval:
             self._described_at = time.monotonic()
-            request = Request("GET", route("topics", self._topic, settings="true"))
+            request = Request("GET", route("topics", self._topic))
             request.is_canceled = is_canceled
             self._described = await self._transport.try_send(request) or self._described
         return self._tails(partition)

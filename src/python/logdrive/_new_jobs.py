@@ -96,8 +96,7 @@ def _naming(job: NewJob) -> Json:
     _check_size("The name of a job", check_text("name", job.name))
     if job.key is not None:
         _check_size("The key of a named job", job.key)
-    # Without `keepNameMs`, a node of 0.11.0 would keep the name taken forever on a topic with streams.
-    options: Json = {"name": job.name, "keepNameMs": 0}
+    options: Json = {"name": job.name}
     if job.keep_name_ms is not None:
         options["keepNameMs"] = milliseconds("keep_name_ms", job.keep_name_ms, 0, _DELAY_MS_MAX)
     if job.replace:

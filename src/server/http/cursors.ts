@@ -19,8 +19,7 @@ export function cursorOf(query: Fields, others: readonly string[], lastEventId =
   const other = from !== undefined && others.find((name) => query[name] !== undefined);
   if (other) throw new LogError('INVALID', `from and ${other} exclude each other`);
   const given = from === undefined ? undefined : cursorIn(String(from));
-  if (lastEventId === '') return given;
-  return from !== undefined || lastEventId.includes('.') ? parseCursor(lastEventId) : undefined;
+  return lastEventId === '' ? given : parseCursor(lastEventId);
 }
 
 export interface Reached {

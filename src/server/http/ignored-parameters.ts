@@ -1,6 +1,6 @@
 /**
- * Query parameters that are accepted and have no effect. A node of 0.11.0 leaves some fields out of a response unless
- * the request has these parameters, so programs that also work with such a node send them.
+ * Query parameters that are accepted and have no effect.
+ * @compat 0.12.0: its Python client and the clients generated from its OpenAPI document send them.
  */
 import type { OperationName } from '../../protocol/index.ts';
 

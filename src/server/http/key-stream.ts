@@ -264,7 +264,8 @@ export async function followStream(
   checkNames(query, ['after', 'from', 'last', 'idle', 'nulls'], 'parameter');
   const lastRecords = lastRecordsIn(query);
   const isResumed = lastEventId !== undefined && lastEventId !== '';
-  const saved = cursorOf(query, ['after'], lastEventId);
+  const isOffset = isResumed && query.from === undefined && !lastEventId.includes('.');
+  const saved = cursorOf(query, ['after'], isOffset ? '' : lastEventId);
   const { topic, stream } = names;
   const partition = await partitionOf(broker, names);
   const start = isResumed ? { after: lastEventId } : lastRecords && (await startOfLast(broker, names, lastRecords));

@@ -471,7 +471,7 @@ async function fieldsOf(body: unknown, timers: Timers): Promise<TakeFields> {
     'resend',
     'sequence',
     'stuck',
-    // It has no effect, like the parameters in ignored-parameters.ts.
+    // @compat 0.12.0: it has no effect, like the parameters in ignored-parameters.ts.
     'lastAttempt',
   ];
   const given = objectOf(parseExactJson(bytes), allowed, 'the body');

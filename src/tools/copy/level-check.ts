@@ -1,11 +1,12 @@
 /**
  * Backups, restores and mirrors assume that a cluster is at LEVEL_MIN or higher, and check that before they change
- * anything. A connection proves only what its node supports: nodes of 0.11.0 can still hold a lower level.
+ * anything. A connection proves only what its node supports: nodes of the previous release can still hold a lower
+ * level.
  */
 import type { Env } from '../../base/env.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Client } from '../../client/index.ts';
-import { COPIED_TIMES_LEVEL, LEVEL_MIN } from '../../protocol/feature-level.ts';
+import { LEVEL_MIN } from '../../protocol/feature-level.ts';
 import { LogError } from '../../protocol/index.ts';
 import { Lookups } from './lookups.ts';
 import { isRefusal } from './refusal.ts';
@@ -35,19 +36,6 @@ export async function expectLevelMin(
     if (pauses === 0) await awaitCatalog(client, what);
     await sleep(timers, PAUSE_MS);
   }
-}
-
-/** Whether the copies in a cluster can keep the append times of their sources. */
-export function canKeepTimes(client: Client): Promise<boolean> {
-  return hasFeatureLevel(client, COPIED_TIMES_LEVEL);
-}
-
-export async function hasFeatureLevel(client: Client, level: number): Promise<boolean> {
-  const hasLevel = async (): Promise<boolean> => ((await client.admin.cluster()).featureLevel ?? 0) >= level;
-  if (await hasLevel()) return true;
-  // The node may lag behind the catalog.
-  await new Lookups(client).run('listTopics', {});
-  return await hasLevel();
 }
 
 /** A node that has just started reports a low level until it has caught up with the catalog. */

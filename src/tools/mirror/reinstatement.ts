@@ -3,15 +3,13 @@
  * topic, so this holds the lock of promotions, under which a switch also confirms that its topics are still demoted.
  */
 import type { Client, TopicInfo } from '../../client/index.ts';
-import { TOKEN_FLOOR_LEVEL } from '../../protocol/feature-level.ts';
 import { LogError } from '../../protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { isHandedOver, setDemotion } from '../copy/demotion.ts';
-import { hasFeatureLevel } from '../copy/level-check.ts';
 import { OFFSETS_REUSED } from '../copy/recovery-warnings.ts';
 import { ignoring } from '../copy/refusal.ts';
 import { type LockParts, withPromotionLock } from './promotion.ts';
-import { raiseSourceTokens, TOKENS_STAY } from './source-tokens.ts';
+import { raiseSourceTokens } from './source-tokens.ts';
 import { clusterIdOf, currentTopicsOf, isCopy, isWanted } from './topics.ts';
 
 /** The demoted topics among `patterns`, except those that have become copies. */
@@ -59,8 +57,7 @@ export async function reinstateUnchecked(source: Client, topics: readonly TopicI
   const warnings: string[] = [];
   if (handedOver.length > 0) {
     warnings.push(`${handedOver.join(', ')}: any records that the target has accepted are lost. ${OFFSETS_REUSED}`);
-    if (await hasFeatureLevel(source, TOKEN_FLOOR_LEVEL)) await raiseSourceTokens(source, handedOver[0]!);
-    else warnings.push(TOKENS_STAY);
+    await raiseSourceTokens(source, handedOver[0]!);
   }
   await endDemotions(source, topics);
   return warnings;

@@ -4,7 +4,6 @@ import { Semaphore } from '../../../storage/index.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Client } from '../../client/index.ts';
 import { isCovered, LogError } from '../../protocol/index.ts';
-import { canKeepTimes } from '../copy/level-check.ts';
 import { convertAll, lastReport } from './legacy-state.ts';
 import { recoveryPointOf } from './recovery-point.ts';
 import { Round } from './round.ts';
@@ -65,12 +64,7 @@ export class Session implements Lags {
   #warnings: ReadonlySet<string> = new Set();
   #isRepeatingChecks = false;
 
-  private constructor(
-    parts: SessionParts,
-    { sourceId, targetId, epoch }: SessionIds,
-    held: AbortSignal,
-    hasTimes: boolean,
-  ) {
+  private constructor(parts: SessionParts, { sourceId, targetId, epoch }: SessionIds, held: AbortSignal) {
     const { source, target, sourceName } = parts;
     this.#signal = AbortSignal.any([held, this.#failed.signal]);
     // The loop of each topic listens while it pauses.
@@ -83,7 +77,7 @@ export class Session implements Lags {
         // The end of a session makes its last requests fail.
         if (!this.#signal.aborted) parts.log(line);
       },
-      mark: { source: sourceName, clusterId: sourceId, epoch, ...(hasTimes && { hasTimes }) },
+      mark: { source: sourceName, clusterId: sourceId, epoch, hasTimes: true },
       state: new MirrorState(rows, sourceId),
       receipts: new MirrorState(stateRows(source), targetId),
       slots: { reads: new Semaphore(READS_MAX), checks: new Semaphore(CHECKS_MAX) },
@@ -100,7 +94,7 @@ export class Session implements Lags {
 
   /** @param held Aborts when the mirror is stopped or has lost its lock. */
   static async open(parts: SessionParts, ids: SessionIds, held: AbortSignal): Promise<Session> {
-    const session = new Session(parts, ids, held, await canKeepTimes(parts.target));
+    const session = new Session(parts, ids, held);
     await session.#parts.state.rows.refresh();
     await convertAll(session.#parts.state);
     return session;

@@ -4,15 +4,10 @@
  * enough for that, because tokens grow more slowly than the clock.
  */
 import type { Client } from '../../client/index.ts';
-import { TOKEN_FLOOR_LEVEL } from '../../protocol/feature-level.ts';
 import { LogError } from '../../protocol/index.ts';
 import { isRefusal } from '../copy/refusal.ts';
 
-export const TOKENS_STAY: string =
-  `The source is below feature level ${TOKEN_FLOOR_LEVEL}, so its fencing tokens can be lower than those of the target. ` +
-  'Reset the highest token that your resources have stored.';
-
-/** The source must be at TOKEN_FLOOR_LEVEL. @throws LogError FORBIDDEN unless the caller is an administrator there. */
+/** @throws LogError FORBIDDEN unless the caller is an administrator of the source. */
 export async function raiseSourceTokens(source: Client, topic: string): Promise<void> {
   try {
     await source.admin.run('raiseFencingTokens', {});

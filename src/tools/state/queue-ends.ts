@@ -1,11 +1,9 @@
 /**
  * Where the jobs of deleted queues end, with one item for each partition that has such ends. Without them, a queue that
- * is created again on a copy would repeat the jobs of the deleted queue. Tools of 0.11.0 skip these items.
+ * is created again on a copy would repeat the jobs of the deleted queue.
  */
-import { COPIED_QUEUE_ENDS_LEVEL } from '../../protocol/feature-level.ts';
 import type { QueueEnd } from '../../protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
-import { hasFeatureLevel } from '../copy/level-check.ts';
 import type { ImportContext } from './feature-state.ts';
 import type { StateItem } from './items.ts';
 import { QUEUES } from './queue-items.ts';
@@ -29,7 +27,6 @@ export async function importEnds(
   items: readonly StateItem[],
 ): Promise<void> {
   const values = items.filter(({ key }) => key.startsWith(KEY_PREFIX)).map(({ value }) => value as EndsValue);
-  if (values.length === 0 || !(await hasFeatureLevel(client, COPIED_QUEUE_ENDS_LEVEL))) return;
   await concurrently(values, async ({ partition, ends: saved }) => {
     const tail = tails.get(topic)![partition];
     if (tail === undefined) return;

@@ -3,7 +3,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { type GroupSubscribeOptions, utf8 } from '../../../src/client/index.ts';
-import { createBroker } from '../../../src/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 
 const HOUR_MS = 3_600_000;
@@ -127,13 +126,4 @@ test('HTTP waits for the token of an append to a stream', async () => {
   expect(await ask()).toMatchObject({ isHandled: false, behind: { partition, end: 1, isOwned: false } });
   run();
   expect(await ask()).toMatchObject({ isHandled: true });
-});
-
-test('it is refused below feature level 17', async () => {
-  const held = await createBroker({ storage: 'memory', featureLevelMax: 16, log: { level: 'silent' } });
-  onTestFinished(() => held.stop());
-  await held.ready();
-  const { admin } = held.client();
-  await admin.createTopic({ name: 'shows' });
-  await expect(admin.whenHandled('seats', { topic: 'shows' })).rejects.toThrow('logdrive cluster upgrade');
 });

@@ -71,7 +71,7 @@ test('a queue without workers names the job in front', async () => {
   expect(await waitOf(second)).toMatchObject({ workers: 0, blockedBy: 'order', behind: first });
 });
 
-test('HTTP responses name blockers, with or without the parameter of 0.11.0', async () => {
+test('HTTP responses name blockers, with or without the parameter that released clients send', async () => {
   const { broker, append } = await scene({ paused: true }, { listen: true });
   const job = await append('k');
   const jobs = new URL('/v1/topics/orders/queues/ship/jobs', broker.url!.replace(/^ws/, 'http'));

@@ -4,7 +4,7 @@ import { type JobSettlement, REASON_CHARS_MAX } from '../../../src/protocol/inde
 
 const CUT = 'waits for "a", "'.padEnd(REASON_CHARS_MAX, 'b');
 
-// The reasons are spelled out, because workers of 0.11.0 send them.
+// The reasons are spelled out, because they are stored, and released workers send them.
 test.each<[string, Partial<JobSettlement>, object]>([
   ['handed-back', {}, {}],
   ['surplus', { isSurplus: true }, {}],

@@ -188,7 +188,7 @@ describe('people', () => {
     };
     const all = { state: 'waiting', from: 0, max: 10_000 } as const;
     expect(await changeJobs(parts, all)).toEqual({ records: 5_000 });
-    expect(await changeJobs(parts, { ...all, reason: 'other' })).toEqual({ records: 0 });
+    expect(await changeJobs(parts, { ...all, error: 'other' })).toEqual({ records: 0 });
     expect(turns).toBe(4);
   });
 

@@ -97,7 +97,7 @@ const PAGING = [
   header('Last-Event-ID', TEXT, 'Resumes server-sent events after this event.'),
 ];
 const IF_MATCH = header('If-Match', TEXT, 'The etag or version that the stream must have, in double quotes.');
-const IGNORED = 'Has no effect. A node of 0.11.0 omits some fields of the response unless it is true.';
+const IGNORED = 'Has no effect.';
 const TIME = 'ms or seconds since 1970, or a date such as 2026-12-01T08:00Z';
 /** Responses list only JSON, because a generated client may accept every listed type and then decode it as JSON. */
 const FOLLOWING =
@@ -118,7 +118,7 @@ function operationOf(name: protocol.OperationName, tag: string, { requests, resu
   const types: Record<string, Schema> = {
     ...requests,
     number: NUMBER,
-    // The field also takes an etag, but generated clients of 0.11.0 pass a number.
+    // The field also takes an etag, but generated clients pass a number.
     version: NUMBER,
     count: COUNT,
     bound: nullable(COUNT),

@@ -159,8 +159,8 @@ interface RecordPage {
   term: number;
   /** The read token of the last record. */
   token?: string;
-  /** The `from` of the next request. A node of 0.11.0 returns it only to a request with `from`. */
-  cursor?: string;
+  /** The `from` of the next request. */
+  cursor: string;
   /** Tombstones below this offset may be gone. Only a page that begins below it returns it. */
   removedBefore?: number;
   /** With `removedBefore`: a reader that began at the start less than this long ago has missed no deletion. */
@@ -168,13 +168,13 @@ interface RecordPage {
 }
 
 interface StreamInfo extends Omit<ResultOf<'describeStream'>, 'etag'> {
-  /** The version as an entity tag, or `new` if the stream is deleted. A node of 0.11.0 omits it. */
-  etag?: string;
+  /** The version as an entity tag, or `new` if the stream is deleted. */
+  etag: string;
 }
 
 interface StreamAppended extends Omit<Awaited<ReturnType<typeof appendToStream>>, 'etag'> {
-  /** The entity tag of that version, for `If-Match`. A node of 0.11.0 omits it. */
-  etag?: string | null;
+  /** The entity tag of that version, for `If-Match`. */
+  etag: string | null;
 }
 
 interface StreamPage {
@@ -184,8 +184,8 @@ interface StreamPage {
   isClosed: boolean;
   /** Set if the stream that was being read is deleted. Only a request with `from` returns it. */
   isDeleted?: boolean;
-  /** The `from` of the next request. A node of 0.11.0 returns it only to a request with `from`. */
-  cursor?: string;
+  /** The `from` of the next request. */
+  cursor: string;
 }
 
 interface FoldPage {
@@ -254,7 +254,7 @@ interface TakeRequest {
   sequence?: number;
   /** Jobs, even lost ones, whose handler still runs a minute after it was told to stop. Operators see them. */
   stuck?: JobLease[];
-  /** Has no effect. A node of 0.11.0 omits `isLastAttempt` unless it is true. */
+  /** Has no effect. */
   lastAttempt?: boolean;
 }
 

@@ -612,7 +612,6 @@ const later: readonly Omit<Sample, 'channel'>[] = [
         notHeld: [],
         holdMs: 1_000,
         topicId: 7,
-        marksLast: true,
         lastAttempts: [{ first: 3, last: 4, grant: 12 }],
         lastAttemptsOfStep: [{ first: 5, last: 5, grant: 12 }],
       },

@@ -13,7 +13,7 @@ import { expect } from 'vitest';
 import type { Client } from '../../../src/client/index.ts';
 import { FEATURE_LEVEL, LEVEL_MIN } from '../../../src/protocol/feature-level.ts';
 import { listOf } from '../../support/copies.ts';
-import { Released, type Version } from '../../support/released.ts';
+import { PREVIOUS, Released, type Version } from '../../support/released.ts';
 import { Backups } from './backups.ts';
 import { runCommand } from './commands.ts';
 import { createTopic } from './create-topic.ts';
@@ -25,7 +25,7 @@ import { Site } from './site.ts';
 import { takeSnapshots } from './snapshots.ts';
 
 /** The releases that the gate runs. */
-export const GATE_VERSIONS: readonly Version[] = ['0.1.0', '0.5.0', '0.12.0'];
+export const GATE_VERSIONS: readonly Version[] = ['0.1.0', '0.5.0', PREVIOUS];
 /** The other releases run one node, which is cheaper, and which certainly starts from its own snapshots. */
 const WITH_THREE_NODES: readonly Version[] = ['0.1.0', '0.3.0', '0.5.0', '0.9.0'];
 /** Gets a record from the release and one from today's client, to show that a copy was continued. */
@@ -68,8 +68,7 @@ async function finish(stored: readonly Stored[], where: string, cluster: NewClus
   await Promise.all(present.map(({ title, finish }) => labeled(`${title} in the ${where} cluster`, finish(cluster))));
   // Only the restored cluster is new.
   const level = where === 'restored' ? FEATURE_LEVEL : LEVEL_MIN;
-  const { featureLevel } = await cluster.client.admin.cluster();
-  expect(featureLevel, `the level of the ${where} cluster`).toBeGreaterThanOrEqual(level);
+  expect((await cluster.client.admin.cluster()).featureLevel, `the level of the ${where} cluster`).toBe(level);
 }
 
 export async function runMatrix(version: Version): Promise<void> {

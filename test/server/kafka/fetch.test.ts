@@ -112,7 +112,7 @@ test.each([
   ['null in one without keepsEmpty', { compaction: { keepsEmpty: false } }, null],
   ['empty in another topic', {}, ''],
 ])("the unmarked empty value of logdrive's client is %s", async (_, settings, value) => {
-  const { client, connect } = await startNode({ featureLevelMax: 16 });
+  const { client, connect } = await startNode();
   await client.admin.createTopic({ name: 'users', ...settings });
   await appendUnmarked(client, 'users', ['k0=', 'k1=v', 'k2=']);
   const { records } = await fetchFrom(await connect(), 'users');

@@ -3,7 +3,6 @@
  * attempts with one `ref`, one is appended. When commit() resolves, the records are in their topics or its result says
  * why not. Only a retry with the same records counts as a repeat, and no check keeps commit() from appending.
  */
-import { REF_DIGESTS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { Verdict } from '../../../src/protocol/index.ts';
 import type { Arrivals } from '../delayed/arrivals.ts';
 import { shortValue, type TargetRecord, type Targets } from '../delayed/targets.ts';
@@ -30,8 +29,6 @@ export interface Attempt {
   readonly transaction: Transaction;
   readonly records: readonly TargetRecord[];
   readonly mayBeDropped: (record: TargetRecord) => boolean;
-  /** The cluster's feature level allowed it to compare these records with others of the same `ref`. */
-  readonly isCompared: boolean;
   outcome: 'unknown' | 'refused' | 'prepared';
   /** The verdicts that its own process has sent. */
   readonly sent: Set<Verdict>;
@@ -48,15 +45,13 @@ export class OutboxOracle {
   readonly #targets: Targets;
   readonly #anomalies: Anomalies;
   readonly #scheduler: Scheduler;
-  readonly #level: () => number;
   readonly #transactions = new Map<string, Transaction>();
 
-  constructor(arrivals: Arrivals, targets: Targets, anomalies: Anomalies, scheduler: Scheduler, level: () => number) {
+  constructor(arrivals: Arrivals, targets: Targets, anomalies: Anomalies, scheduler: Scheduler) {
     this.#arrivals = arrivals;
     this.#targets = targets;
     this.#anomalies = anomalies;
     this.#scheduler = scheduler;
-    this.#level = level;
   }
 
   begin(ref: string, name: string, records: readonly TargetRecord[]): Attempt {
@@ -66,13 +61,11 @@ export class OutboxOracle {
     if (first !== undefined)
       for (const { value } of records) this.#arrivals.allowRepeat(value, () => !this.#isWithinADay);
     const mayBeDropped = first?.mayBeDropped ?? this.#targets.watch();
-    const isCompared = this.#level() >= REF_DIGESTS_LEVEL;
     const attempt: Attempt = {
       name,
       transaction,
       records,
       mayBeDropped,
-      isCompared,
       outcome: 'unknown',
       sent: new Set(),
     };
@@ -155,7 +148,7 @@ export class OutboxOracle {
           ]);
       }
       for (const attempt of attempts.filter(isCommitted)) {
-        if (!begun.includes(attempt) && this.#missingOf(attempt).length > 0 && !this.#mayBeDuplicate(attempt))
+        if (!begun.includes(attempt) && this.#missingOf(attempt).length > 0)
           missing.push(['lost-transaction', `${attempt.name} of ${ref} is committed, but its records never arrived`]);
       }
     }
@@ -180,17 +173,6 @@ export class OutboxOracle {
    */
   get #isWithinADay(): boolean {
     return this.#scheduler.skippedMs < REMEMBERED_MS;
-  }
-
-  /** An attempt whose records are not compared counts as a repeat of any other records of its `ref`, and vice versa. */
-  #mayBeDuplicate({ transaction, records, isCompared }: Attempt): boolean {
-    return transaction.attempts.some(
-      (other) =>
-        other.records !== records &&
-        !(isCompared && other.isCompared) &&
-        mayArrive(other) &&
-        this.#missingOf(other).length === 0,
-    );
   }
 
   #hasArrived({ records }: Attempt): boolean {

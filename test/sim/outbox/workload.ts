@@ -25,8 +25,7 @@ export const OUTBOX_WORKLOAD: Workload = {
     const arrivals = new Arrivals(context, `${NAME}-`, anomalies);
     const targets = new Targets(`${NAME}-`, arrivals, context.random);
     const run = async (it: SimClient): Promise<void> => {
-      const level = (): number => context.view().catalog.level;
-      const oracle = new OutboxOracle(arrivals, targets, anomalies, it.process.scheduler, level);
+      const oracle = new OutboxOracle(arrivals, targets, anomalies, it.process.scheduler);
       await targets.create(it);
       const clients = ['checkout-1', 'checkout-2'].map((name) => context.newClient(name));
       const refs: string[] = [];

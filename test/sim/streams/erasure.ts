@@ -22,8 +22,6 @@ const WAYS = ['any version', 'one version', 'own marker'] as const;
 export const ERASURE: Workload = {
   name: 'erasure',
   chance: 0.1,
-  // Below feature level 17, a deletion cancels nothing.
-  excludes: ['upgrade'],
   create: (context) => {
     const customers = new Customers(context);
     const committed = followCommitted(

@@ -101,7 +101,7 @@ async function errorOf(path: string): Promise<string> {
 test('the blocks of version 1 do not change, and its files are read', async () => {
   const bytes = readFileSync(await written(WHOLE));
   const golden = Buffer.from(readFileSync(GOLDEN, 'utf8').replace(/\s/g, ''), 'hex');
-  expect([golden.readUInt32LE(8), bytes.readUInt32LE(8)]).toEqual([1, 6]);
+  expect([golden.readUInt32LE(8), bytes.readUInt32LE(8)]).toEqual([1, 9]);
   expect(bytes.toString('hex', FILE_HEADER_BYTES)).toBe(golden.toString('hex', FILE_HEADER_BYTES));
   const path = newPath();
   writeFileSync(path, golden);
@@ -240,7 +240,7 @@ describe('an interrupted backup', () => {
     }
     await writer.write({ kind: 'plan', plan: { ...PLAN, revision: 1 } });
     await writer.abandon();
-    expect(readFileSync(partialOf(path)).readUInt32LE(8)).toBe(6);
+    expect(readFileSync(partialOf(path)).readUInt32LE(8)).toBe(9);
   });
 
   test('of version 1 gets the current version when it is resumed', async () => {
@@ -295,15 +295,13 @@ describe('an interrupted backup', () => {
 });
 
 test.each([
-  { version: 9, bases: [4, 8], from: 0, earliest: 4 },
+  { bases: [4, 8], from: 0, earliest: 4 },
   // The records below `from` are in the archive.
-  { version: 9, bases: [8], from: 6, earliest: 6 },
-  { version: 9, bases: [8], from: 0, earliest: 8 },
-  // The tools of 0.11.0 must be able to read this file.
-  { version: 6, bases: [4, 8], from: 0, earliest: 8 },
-])('a hole in the source removes no earlier record from version 9: %j', async ({ version, bases, from, earliest }) => {
+  { bases: [8], from: 6, earliest: 6 },
+  { bases: [8], from: 0, earliest: 8 },
+])('a hole in the source removes no earlier record: %j', async ({ bases, from, earliest }) => {
   const path = newPath();
-  const writer = await BackupWriter.create(path, undefined, version);
+  const writer = await BackupWriter.create(path);
   await writer.write({ kind: 'plan', plan: PLAN });
   const readBatches = async ({ from: { offset } }: { from: { offset: number } }) => {
     const batches = bases.filter((base) => base >= offset).map((base) => ({ bytes: batchAt(base) }));

@@ -3,15 +3,19 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
 import { type Client, utf8 } from '../../../src/client/index.ts';
+import { createBroker } from '../../../src/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { CopyWriter } from '../../../src/tools/copy/copy-writer.ts';
 import { setDemotion } from '../../../src/tools/copy/demotion.ts';
+import { logdriveOk } from '../../support/command.ts';
 import { copyTopic, openWriter } from '../../support/copies.ts';
+import { hasReleased, Released } from '../../support/released.ts';
 import { AS_RESTORE, DAY_MS, Scene } from '../backup/support/scene.ts';
-import { Site } from '../backup/support/site.ts';
-import { atOldLevel, copy, listOf, Region, until } from '../mirror/support.ts';
+import { copy, listOf, Region, until } from '../mirror/support.ts';
 
 const GOLDEN = new URL('../../golden/backup/backup.v9.hex', import.meta.url);
+const SLOW = { tags: 'slow' };
+const NODE = { listen: '127.0.0.1:0', log: { level: 'silent' } } as const;
 const REFUSAL = { code: 'INVALID', message: expect.stringContaining('without the append times') };
 
 /** Appends each value at another time. @returns the times. */
@@ -104,18 +108,25 @@ test('a backup of version 9 keeps its meaning', async () => {
   `);
 });
 
-test.each(['source', 'target'])('if the %s is at the previous level, earlier times are refused', async (old) => {
+/** Appends to `log` on a node of 0.11.0, whose backups have no append times, and saves it with that release. */
+async function saveWithoutTimes(scene: Scene, backup: string, values: readonly string[]): Promise<readonly number[]> {
+  const release = await Released.build('0.11.0');
+  await using old = await (await release.module('logdrive')).createBroker({ ...NODE, dataDir: scene.pathOf('data') });
+  await old.ready();
+  await old.client().admin.createTopic({ name: 'log' });
+  const times = await appendApart(old.client(), values);
+  await logdriveOk(['snapshot', 'save', backup, '-s', old.url!], { run: await release.commandLine() });
+  return times;
+}
+
+test.runIf(hasReleased)('after a restore of a backup without times, earlier times are refused', SLOW, async () => {
   await using scene = await Scene.start();
-  await scene.source.admin.createTopic({ name: 'log' });
-  const [, before] = await appendApart(scene.source, ['a', 'b']);
-  await scene.save('backup', old === 'source' ? { client: atOldLevel(scene.source) } : {});
-  expect(versionOf(readFileSync(scene.pathOf('backup')))).toBe(old === 'source' ? 6 : 9);
-  await scene.restore('backup', old === 'target' ? { client: atOldLevel(scene.target) } : {});
+  const [, before] = await saveWithoutTimes(scene, scene.pathOf('backup'), ['a', 'b']);
+  await scene.restore();
   expect(scene.lines.join()).toContain('log: the append times of the records are not kept');
   const [after] = await appendApart(scene.target, ['c']);
   // A later backup has times, but they are not those of the first source.
   await scene.save('second', { client: scene.target });
-  await scene.source.admin.deleteTopic('log');
   await scene.restore('second', { client: scene.eu.client(AS_RESTORE) });
   for (const client of [scene.target, scene.source]) {
     await expectRefused(client, before!);
@@ -124,15 +135,17 @@ test.each(['source', 'target'])('if the %s is at the previous level, earlier tim
   }
 });
 
-test('an increment saves a topic whole if its parent has no times', async () => {
-  await using site = await Site.start();
-  const { source, target } = site.scene;
-  const times = [...(await appendApart(source, ['a'.repeat(50_000), 'b']))];
-  await site.save(undefined, {}, atOldLevel(source));
-  times.push(...(await appendApart(source, ['c'])));
-  await site.save();
-  await site.restore();
-  expect(await timesIn(target)).toEqual(times);
+test.runIf(hasReleased)('an increment saves a topic whole if its parent has no times', SLOW, async () => {
+  await using scene = await Scene.start();
+  await using target = await Region.start();
+  const repository = `${scene.pathOf('repository')}/`;
+  const earlier = await saveWithoutTimes(scene, repository, ['a'.repeat(50_000), 'b']);
+  await using upgraded = await createBroker({ ...NODE, dataDir: scene.pathOf('data') });
+  await upgraded.ready();
+  const later = await appendApart(upgraded.client(), ['c']);
+  await logdriveOk(['snapshot', 'save', repository, '-s', upgraded.url!]);
+  await logdriveOk(['snapshot', 'restore', repository, '-s', target.url]);
+  expect(await timesIn(target.client)).toEqual([...earlier, ...later]);
 });
 
 test('a restore fails if a batch has got another time than in the backup', async () => {

@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { type Client, LogError, utf8 } from '../../../src/client/index.ts';
+import { formatCursor, parseCursor } from '../../../src/protocol/index.ts';
 import { Scene } from '../backup/support/scene.ts';
 import { copy, intercepted, Mirror, Region, until } from '../mirror/support.ts';
 
@@ -34,9 +35,12 @@ async function startReaders({ client, url }: Region, offset = 0) {
   const read = async (records: AsyncIterable<{ partition: number }>, kind: keyof typeof seen): Promise<void> => {
     for await (const { partition } of records) seen[kind] += partition;
   };
-  const { id } = await client.admin.describeTopic('orders');
+  const { seen: log } = parseCursor((await orders.read({ partition: 0 })).cursor).get(0)!;
   const response = await fetch(`http://${new URL(url).host}/v1/topics/orders/records`, {
-    headers: { accept: 'text/event-stream', 'last-event-id': `${id}:${offset},0` },
+    headers: {
+      accept: 'text/event-stream',
+      'last-event-id': formatCursor([[0, { offset, seen: { ...log, term: 0 } }]]),
+    },
   });
   expect(response.status).toBe(200);
   const events = response.body!.pipeThrough(new TextDecoderStream()).getReader();

@@ -2,13 +2,13 @@
 // @module-tag slow
 import { existsSync } from 'node:fs';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { type Client, connect, LogError, nodePlatform, utf8 } from '../../../src/client/index.ts';
+import { type Client, connect, LogError, nodePlatform } from '../../../src/client/index.ts';
 import { LEVEL_MIN } from '../../../src/protocol/feature-level.ts';
 import { expectLevelMin } from '../../../src/tools/copy/level-check.ts';
 import { logdrive, logdriveOk } from '../../support/command.ts';
 import { hasReleased, Released } from '../../support/released.ts';
 import { Scene } from '../backup/support/scene.ts';
-import { atOldLevel, intercepted, listOf, Region } from '../mirror/support.ts';
+import { intercepted, listOf, Region } from '../mirror/support.ts';
 
 /** A node that reports level 0 in its first answers. */
 function starting(client: Client, answers: number, lookUp?: () => Promise<never>): Client {
@@ -36,7 +36,7 @@ test('needs a majority only to confirm a level that is too low', async () => {
   });
 });
 
-describe.runIf(hasReleased)('a cluster of 0.11.0', () => {
+describe.runIf(hasReleased)('a cluster of the previous release', () => {
   /** @returns the address of its only node. */
   async function startHeldAt(featureLevelMax: number, dataDir: string): Promise<string> {
     const { createBroker } = await (await Released.build()).module('logdrive');
@@ -46,7 +46,7 @@ describe.runIf(hasReleased)('a cluster of 0.11.0', () => {
     return broker.url!;
   }
 
-  test('below the level is refused by every command, which names the step and changes nothing', async () => {
+  test('below the level is refused by every command, which changes nothing and names the step that helps', async () => {
     await using scene = await Scene.start();
     await using today = await Region.start();
     const held = await startHeldAt(LEVEL_MIN - 1, scene.pathOf('data'));
@@ -59,7 +59,6 @@ describe.runIf(hasReleased)('a cluster of 0.11.0', () => {
       ['cluster', `snapshot save - -s ${held}`],
       ['cluster', `snapshot save ${scene.pathOf('repository')}/ -s ${held}`],
       ['cluster', `snapshot restore ${scene.pathOf('backup')} -s ${held}`],
-      ['cluster', `topic set own --partitions 2 -s ${held}`],
       ['source', `mirror --from ${held} --to ${today.url}`],
       ['target', `mirror --from ${today.url} --to ${held}`],
       ['target', `mirror status --to ${held}`],
@@ -71,13 +70,18 @@ describe.runIf(hasReleased)('a cluster of 0.11.0', () => {
     await Promise.all(
       commands.map(async ([role, words]) => {
         const { code, stdout, stderr } = await logdrive(words.split(' '));
-        expect(stderr, words).toMatch(new RegExp(`The ${role} is at feature level 15.*logdrive cluster upgrade`));
+        expect(stderr, words).toMatch(
+          new RegExp(`The ${role} is at feature level ${LEVEL_MIN - 1}.*logdrive cluster upgrade`),
+        );
         expect([code === 0, stdout.length], words).toEqual([false, 0]);
       }),
     );
     expect(await listOf(client.admin.listTopics())).toMatchObject([{ name: 'own', partitions: [{}] }]);
     expect(await listOf(today.admin.listTopics())).toMatchObject([{ name: 'orders' }]);
     expect(existsSync(scene.pathOf('refused.partial'))).toBe(false);
+
+    await logdriveOk(['cluster', 'upgrade', '-s', held]);
+    await logdriveOk(['snapshot', 'save', scene.pathOf('refused'), '-s', held]);
   });
 
   test.each([LEVEL_MIN - 1, LEVEL_MIN])('at level %i shows it to a user without any permission', async (level) => {
@@ -90,16 +94,5 @@ describe.runIf(hasReleased)('a cluster of 0.11.0', () => {
     await expect(guest.admin.overview()).rejects.toMatchObject({ code: 'FORBIDDEN' });
     const outcome = await expectLevelMin(nodePlatform, guest, 'cluster').catch((error: LogError) => error.code);
     expect(outcome).toBe(level < LEVEL_MIN ? 'UNSUPPORTED' : undefined);
-  });
-
-  test("at the level restores today's backup of that level with its own command", async () => {
-    await using scene = await Scene.start();
-    const address = await startHeldAt(LEVEL_MIN, scene.pathOf('data'));
-    await scene.source.admin.createTopic({ name: 'orders' });
-    await scene.source.topic('orders', utf8).append({ value: 'a' });
-    await scene.save('backup', { client: atOldLevel(scene.source) });
-    const run = await (await Released.build()).commandLine();
-    await logdriveOk(['snapshot', 'restore', scene.pathOf('backup'), '-s', address], { run });
-    expect(String((await logdriveOk(['consume', 'orders', '-e', '-s', address])).stdout)).toBe('a\n');
   });
 });

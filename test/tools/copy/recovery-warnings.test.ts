@@ -4,9 +4,6 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { createBroker } from '../../../src/index.ts';
-import { LEVEL_MIN } from '../../../src/protocol/feature-level.ts';
-import type { TestBroker } from '../../../src/testing/index.ts';
 import { logdriveOk } from '../../support/command.ts';
 import { copy, Mirror, Region } from '../mirror/support.ts';
 
@@ -96,25 +93,4 @@ test('a promotion that leaves the dead letters behind has no recovery point', as
 test.for([[[]], [['--force']]])('a switch with the flags %j that repeats nothing warns of nothing', async ([flags]) => {
   await using _mirror = new Mirror(eu, us);
   expect((await run('mirror', 'switch', '--from', eu.url, '--to', us.url, ...flags!)).warnings).toEqual([]);
-});
-
-test('below feature level 17, restores, promotions and switches warn that fencing tokens start over', async () => {
-  const allTokens = expect.stringContaining('the fencing tokens of locks, groups and jobs start over');
-  const jobTokens = expect.stringContaining('the fencing tokens of the restored jobs start over');
-  const config = { dataDir: join(folder, 'old'), listen: '127.0.0.1:0', featureLevelMax: LEVEL_MIN };
-  const broker = await createBroker({ ...config, log: { level: 'silent' } });
-  await using old = new Region({ url: broker.url, stop: () => broker.stop() } as TestBroker);
-  const restore = async (from: Region, ...flags: string[]): Promise<readonly string[]> => {
-    const location = join(folder, `${flags.join('')}.logdrive`);
-    await logdriveOk(['snapshot', 'save', location, '-s', from.url]);
-    return (await run('snapshot', 'restore', location, '-s', old.url, ...flags)).warnings.slice(1);
-  };
-  expect(await restore(eu, '-t', 'mail')).toEqual([allTokens]);
-  expect(await restore(old, '-t', 'mail', '--as', 'again')).toEqual([jobTokens]);
-
-  await using mirror = new Mirror(eu, old, { topics: ['log', 'invoices'] });
-  await mirror.round('log');
-  const { warnings } = await run('mirror', 'switch', '--from', eu.url, '--to', old.url, '-t', 'invoices');
-  expect(warnings).toEqual([allTokens]);
-  expect((await run('mirror', 'promote', '--to', old.url, '-t', 'log')).warnings.slice(1)).toEqual([allTokens]);
 });

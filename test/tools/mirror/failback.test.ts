@@ -5,7 +5,7 @@ import { type Client, nodePlatform, type TopicInfo, utf8 } from '../../../src/cl
 import { LogError, MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { switchOver } from '../../../src/tools/mirror/switch.ts';
 import { tailOf } from '../../../src/tools/mirror/topics.ts';
-import { atOldLevel, copy, Death, intercepted, listOf, Mirror, QUICK, Region, until } from './support.ts';
+import { copy, Death, intercepted, listOf, Mirror, QUICK, Region, until } from './support.ts';
 
 let eu: Region;
 let us: Region;
@@ -302,10 +302,6 @@ describe('undoing a promotion', () => {
     expect((await us.admin.describeTopic('orders')).demotion).toBeUndefined();
     await copy(eu, us, ['orders'], { discarded });
     expect(await eu.lockToken()).toBeGreaterThan(promotedToken);
-  });
-
-  test('needs no administrator if the source is below feature level 17', async () => {
-    await copy(eu, us, ['orders'], { discarded, source: (client) => atOldLevel(withoutAdmin(client)) });
   });
 
   test('differs from a failback, which needs no administrator', async () => {

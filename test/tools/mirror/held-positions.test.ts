@@ -2,11 +2,10 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import { type Client, LogError, nodePlatform, utf8 } from '../../../src/client/index.ts';
+import { type Client, LogError, nodePlatform } from '../../../src/client/index.ts';
 import { FAILED_ROUNDS_MAX } from '../../../src/tools/mirror/held-export.ts';
 import { switchOver } from '../../../src/tools/mirror/switch.ts';
-import { Command, logdriveOk } from '../../support/command.ts';
-import { hasReleased, Released } from '../../support/released.ts';
+import { logdriveOk } from '../../support/command.ts';
 import { commit, createPipeline, join, positionIn, targetsIn } from '../pipelines.ts';
 import { copy, HOUR_MS, intercepted, listOf, Mirror, QUICK, Region, until, withoutRecords } from './support.ts';
 
@@ -305,55 +304,5 @@ describe('a switch', () => {
     expect(us.warnings.filter((line) => line.includes('has members'))).toEqual([
       'orders: group report has members in the target, so it keeps its positions there and may repeat records.',
     ]);
-  });
-});
-
-describe.runIf(hasReleased)('version 0.11.0', () => {
-  const startReleased = async (): Promise<Region> =>
-    await Region.start((await (await Released.build()).module('logdrive/testing')).testBroker);
-
-  test('has its positions held, as the target and as the source', async () => {
-    await using scene = await regions();
-    await using old = await startReleased();
-    const { eu, link } = scene;
-    await commit(eu.client);
-    link.ends.set('invoices', 0);
-    {
-      await using mirror = new Mirror(eu, old, { ...FAST, source: link.source });
-      await isAt(old, 0);
-      link.ends.clear();
-      await mirror.round(...TOPICS);
-      await switchTo(eu, old);
-      expect(old.warnings).toEqual([]);
-    }
-    await commit(old.client);
-    link.ends.set('invoices', 1);
-    await using _failback = new Mirror(old, eu, { ...FAST, source: link.source });
-    await someRounds();
-    expect(await positionIn(eu.client)).toBe(0);
-    link.ends.clear();
-    await isAt(eu, 2);
-  });
-
-  test("as the mirror copies such a group for today's switch, and promotes what today's mirror holds", async () => {
-    await using scene = await regions();
-    const { eu, us, link } = scene;
-    const run = await (await Released.build()).commandLine();
-    await commit(eu.client);
-    const released = new Command(['mirror', '--from', eu.url, '--to', us.url], { run });
-    await isAt(us, 1);
-    await join(us.client);
-    await expect(switchTo(eu, us)).rejects.toMatchObject({ code: 'GROUP_IN_USE' });
-    await us.admin.run('removeConsumer', { group: 'billing', consumer: 'c1' });
-    released.process.kill('SIGTERM');
-    await released.finished();
-
-    await commit(eu.client);
-    link.ends.set('invoices', 1);
-    await using _mirror = new Mirror(eu, us, { ...FAST, source: link.source });
-    await someRounds();
-    await logdriveOk(['mirror', 'promote', '--to', us.url], { run });
-    await us.client.topic('orders', utf8).append({ value: 'promoted' });
-    expect([await positionIn(us.client), await targetsIn(us.client)]).toEqual([1, ['invoices']]);
   });
 });

@@ -1,4 +1,4 @@
-/** Mirrors, commands and clusters of 0.11.0 beside today's, and the copies that earlier mirrors have left. */
+/** The previous release's mirrors, commands and clusters beside today's, and the copies of earlier mirrors. */
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { type Client, nodePlatform, utf8 } from '../../../src/client/index.ts';
@@ -7,7 +7,7 @@ import { Command, logdriveOk } from '../../support/command.ts';
 import { hasReleased, PREVIOUS, Released, type Version } from '../../support/released.ts';
 import { copy, HOUR_MS, intercepted, listOf, Mirror, QUICK, Region, until } from './support.ts';
 
-/** A cluster of 0.11.0 serves today's tools, and also the earlier tools that create the old state. */
+/** The previous release serves today's tools, and also the earlier tools that create the old state. */
 async function startReleased(): Promise<Region> {
   return await Region.start((await (await Released.build()).module('logdrive/testing')).testBroker);
 }
@@ -100,7 +100,7 @@ describe.runIf(hasReleased)('earlier releases', () => {
     },
   );
 
-  test('the commands of 0.11.0 show the status of a copy, and promote it', async () => {
+  test('the commands of the previous release show the status of a copy, and promote it', async () => {
     await using eu = await Region.start();
     await using us = await Region.start();
     await fill(eu);
@@ -140,7 +140,7 @@ describe.runIf(hasReleased)('earlier releases', () => {
     expect(await eu.values('chats')).toEqual(['a', 'b']);
   });
 
-  test('a cluster of 0.11.0 is the source of a switch, and the target of its failback', async () => {
+  test('a cluster of the previous release is the source of a switch, and the target of its failback', async () => {
     await using eu = await startReleased();
     await using us = await Region.start();
     await fill(eu);

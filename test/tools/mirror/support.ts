@@ -3,7 +3,6 @@
 import { expect } from 'vitest';
 import type { Platform } from '../../../src/client/connection/platform.ts';
 import { type Client, createClient, LogError, nodePlatform, type TopicInfo, utf8 } from '../../../src/client/index.ts';
-import { LEVEL_MIN } from '../../../src/protocol/feature-level.ts';
 import { RESTORE_CLIENT_ID } from '../../../src/protocol/restores.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { runMirror } from '../../../src/tools/mirror/mirror.ts';
@@ -318,11 +317,4 @@ export class Death {
       }
       throw new LogError('CLOSED', 'The process was killed.');
     });
-}
-
-/** A client whose cluster seems to be at the level of the previous release. */
-export function atOldLevel(client: Client): Client {
-  return intercepted(client, async (name, _, call) =>
-    name === 'cluster' ? { ...((await call()) as object), featureLevel: LEVEL_MIN } : await call(),
-  );
 }

@@ -6,11 +6,10 @@ import { LogError } from '../../../src/protocol/index.ts';
 import { setDemotion } from '../../../src/tools/copy/demotion.ts';
 import { demotedIn, reinstate, reinstateUnchecked } from '../../../src/tools/mirror/reinstatement.ts';
 import { switchOver } from '../../../src/tools/mirror/switch.ts';
-import { atOldLevel, copy, intercepted, Mirror, QUICK, Region, until } from './support.ts';
+import { copy, intercepted, Mirror, QUICK, Region, until } from './support.ts';
 
 const SILENT = { log: () => undefined, warn: () => undefined };
 const REUSED = 'New records reuse the offsets of lost records';
-const TOKENS_STAY = 'The source is below feature level 17, so its fencing tokens can be lower';
 
 let eu: Region;
 let us: Region;
@@ -112,35 +111,13 @@ describe('giving up a switch', () => {
     await append(us, 'accepted');
   });
 
-  test('by an undo warns of the tokens if only the source is below feature level 17', async () => {
-    {
-      await using mirror = new Mirror(eu, us, { source: atOldLevel });
-      await mirror.logged(TOKENS_STAY);
-    }
-    await copy(eu, us, ['orders'], { discarded: await flagsOf(), source: atOldLevel });
-    expect(await us.values('orders')).toEqual(['a0', 'a1']);
-    expect(await eu.lockToken()).toBeLessThan(token);
-  });
-
-  test('by an undo raises the tokens if only the target is below feature level 17', async () => {
-    await copy(eu, us, ['orders'], { discarded: await flagsOf(), target: atOldLevel });
-    expect(await eu.lockToken()).toBeGreaterThan(token);
-  });
-
-  test('by an undo that already has its flags warns of the tokens below feature level 17', async () => {
-    await using mirror = new Mirror(eu, us, { discarded: await flagsOf(), source: atOldLevel, target: atOldLevel });
-    await mirror.logged('is a copy again');
-    expect(mirror.log).toContain(TOKENS_STAY);
-  });
-
   test('by a forced reinstatement raises the tokens before it opens the topic', async () => {
     const source = intercepted(eu.client, (_, [operation], call) =>
       operation === 'raiseFencingTokens' ? Promise.reject(new LogError('TIMEOUT')) : call(),
     );
     await expect(force(source)).rejects.toMatchObject({ code: 'TIMEOUT' });
     await expect(append(eu, 'early')).rejects.toMatchObject({ code: 'FORBIDDEN' });
-    const warnings = await force();
-    expect([warnings.includes(REUSED), warnings.includes(TOKENS_STAY)]).toEqual([true, false]);
+    expect(await force()).toContain(REUSED);
     await expectContinued();
   });
 
@@ -153,11 +130,6 @@ describe('giving up a switch', () => {
     await expectContinued();
     expect(await eu.work('orders', 'ship', 4)).toEqual(['a0', 'a1', 'new', 'newer']);
     await until('the copy', async () => (await third.values('orders')).join() === 'a0,a1,new,newer');
-  });
-
-  test('by a forced reinstatement warns of the tokens below feature level 17', async () => {
-    expect(await force(atOldLevel(eu.client))).toContain(TOKENS_STAY);
-    expect(await append(eu, 'new')).toBe(2);
   });
 });
 

@@ -5,7 +5,6 @@ import { expectJobsChangeable } from '../../../broker/copies/mirrored-topic.ts';
 import { type Ask, askOne, REQUEST_MS, sumOfChanges } from '../../../broker/leaders/leader-requests.ts';
 import type { AnswerOf, CallOf } from '../../../cluster/index.ts';
 import type { CatalogPartition, CatalogTopic } from '../../../machines/index.ts';
-import { DELAY_CHANGES_LEVEL, WHOLE_ERRORS_LEVEL } from '../../../protocol/feature-level.ts';
 import {
   type Answered,
   answerStreamOf,
@@ -125,7 +124,7 @@ export class JobOperations {
     let { partition: at, from } = parseCursor(after);
     for (; at < topic.partitions.length && next === undefined; at += 1, from = 0) {
       const { partition } = topic.partitions[at]!;
-      const call = { queue, list: { state: wanted, from, max: limit - rows.length }, withBlockers: true };
+      const call = { queue, list: { state: wanted, from, max: limit - rows.length } };
       const answers = await this.#ask('list-jobs', topic.partitions[at]!, call, deadlineMs, missing);
       for (const job of answers.flatMap((answer) => answer.jobs)) rows.push({ partition, job });
       if (rows.length >= limit) next = `${at}-${rows.at(-1)!.job.offset + 1}`;
@@ -147,10 +146,6 @@ export class JobOperations {
     const topic = this.#context.routes.topic({ name });
     expectQueue(topic, queue);
     if (afterMs > JOB_DELAY_MS_MAX) throw new LogError('INVALID', `afterMs is at most ten years, not ${afterMs}.`);
-    if (this.#context.host.catalog.level < DELAY_CHANGES_LEVEL) {
-      const what = `Changing the delay of a job needs feature level ${DELAY_CHANGES_LEVEL}.`;
-      throw new LogError('UNSUPPORTED', `${what} Upgrade all nodes, and run \`logdrive cluster upgrade\`.`);
-    }
     const wanted = { to: '', state: 'postponed', isForced: true, afterMs } as const;
     return { records: (await this.#changeAll(topic, { topic: name, queue, job }, wanted)).records };
   }
@@ -292,10 +287,6 @@ export class JobOperations {
   ): Promise<ResultOf<'dropJobs'>> {
     const { queue, job, count = NUMBER_MAX, error, olderThanMs, newerThanMs, after, partial = false } = fields;
     if (fields.jobs !== undefined) return await this.#changeListed(topic, fields, wanted);
-    if (error !== undefined && this.#context.host.catalog.level < WHOLE_ERRORS_LEVEL) {
-      const what = `Selecting jobs by their whole error needs feature level ${WHOLE_ERRORS_LEVEL}.`;
-      throw new LogError('UNSUPPORTED', `${what} Upgrade all nodes, and run \`logdrive cluster upgrade\`.`);
-    }
     expectJobsChangeable(this.#context.host.catalog.topicById(topic.id));
     const catalogIndex = this.#context.lag.appliedIndex;
     const one = job === undefined ? undefined : expectJob(this.#context.host.catalog, topic, job);

@@ -4,10 +4,8 @@
  * dead-letter topic comes last, for other jobs whose records are trimmed or erased.
  */
 import type { ReadResult } from '../../../broker/api.ts';
-import { expectLevel } from '../../../broker/nodes/feature-level.ts';
 import { recordsOf } from '../../../broker/reads/stored-records.ts';
 import type { CatalogTopic } from '../../../machines/index.ts';
-import { NAME_SEARCH_LEVEL } from '../../../protocol/feature-level.ts';
 import {
   type DecodedRecord,
   type FieldsOf,
@@ -64,7 +62,6 @@ export async function findJobs(context: QueueContext, fields: FieldsOf<'findJobs
   const key = fields.key === undefined ? undefined : Buffer.from(fields.key);
   const routingKey = routingKeyOf({ key, name });
   if (routingKey === undefined) throw new LogError('INVALID', 'A search needs the key or the name of a job, or both.');
-  if (key === undefined) expectLevel(host.catalog, NAME_SEARCH_LEVEL, 'Searching for a name without its key');
   const max = Math.min(fields.max ?? FOUND_DEFAULT, FOUND_MAX);
   const letters = deadLetters === false ? undefined : host.catalog.topic(deadLetters);
   const sources = [...sourcesOf(topic, routingKey), ...(letters === undefined ? [] : sourcesOf(letters, routingKey))];

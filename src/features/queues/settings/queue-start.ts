@@ -42,7 +42,7 @@ function riskOfStart(topic: CatalogTopic, queue: string, partitions: readonly Pa
     const handle = `client.topic('${name}', json()).queue('${other.name}')`;
     return `it would repeat every job of queue "${other.name}", whose handle is ${handle}`;
   }
-  // Release 0.11.0 stores no ends, and backups and mirrors may leave out those of a topic without queues.
+  // Releases before 0.12.0 stored no ends, and backups and mirrors may leave out those of a topic without queues.
   // Beside the queues that a copy has brought, another name is a new queue.
   const wasCopied = queues.length === 0 && timelines.slice(1).some((timeline) => !followsLoss(timeline));
   const mayLackEnd = hasDeletedQueues && (isOnlyQueue || !partitions.some(({ hasAnyEnd }) => hasAnyEnd));

@@ -7,7 +7,6 @@
 import { expectCopy } from '../../../broker/copies/mirrored-topic.ts';
 import { REQUEST_MS } from '../../../broker/leaders/leader-requests.ts';
 import { expectNoArchive } from '../../../broker/topics/archive-checks.ts';
-import { COPIED_QUEUE_ENDS_LEVEL } from '../../../protocol/feature-level.ts';
 import {
   type AdmissionExport,
   type AdmissionSpan,
@@ -39,7 +38,7 @@ export async function importAdmission(context: QueueContext, fields: FieldsOf<'i
   const { topic: name, partition, hasJobOptions } = fields;
   const head = fields.head === undefined ? undefined : checkedBase64(fields.head, 'head');
   const spans = (fields.spans ?? []).map(checkedSpan);
-  const ends = fields.ends && checkedEnds(context, fields.ends);
+  const ends = fields.ends && checkedEnds(fields.ends);
   const hasState = head !== undefined || spans.length > 0 || ends !== undefined;
   if (hasState && partition === undefined) throw new LogError('INVALID', 'head, spans and ends need a partition.');
   const groupId = partition === undefined ? undefined : targetOf(context, name, partition);
@@ -92,11 +91,7 @@ function checkedSpan(given: object): AdmissionSpan {
   return { first: integerOf(first, 'first', 0), bytes: checkedBase64(bytes, 'bytes') };
 }
 
-function checkedEnds({ host }: QueueContext, given: readonly object[]): readonly QueueEnd[] {
-  if (host.catalog.level < COPIED_QUEUE_ENDS_LEVEL) {
-    const what = `Importing the ends of deleted queues needs feature level ${COPIED_QUEUE_ENDS_LEVEL}.`;
-    throw new LogError('UNSUPPORTED', `${what} Upgrade all nodes, and run \`logdrive cluster upgrade\`.`);
-  }
+function checkedEnds(given: readonly object[]): readonly QueueEnd[] {
   if (given.length > QUEUES_PER_TOPIC_MAX) {
     throw new LogError('INVALID', `ends has at most ${QUEUES_PER_TOPIC_MAX} items, not ${given.length}.`);
   }

@@ -122,7 +122,7 @@ describe('a name', () => {
   test('ignores the plain records and markers of its stream, which are delivered as always', async () => {
     const { mails, marked, work, get, drained, ran } = await setUp({ order: 'key' });
     await mails.append({ key: name, value: 'before' });
-    const { id } = await marked({ name, value: 'a' });
+    const { id } = await marked({ name, value: 'a', replace: true });
     await mails.append({ key: name, value: 'after', headers: { [JOB_HEADER]: 'of the application' } });
     expect(await marked({ name, value: 'b' })).toEqual({ id, isNew: false });
     await mails.stream(name).close();

@@ -1,4 +1,4 @@
-/** Appends jobs with stream names, as releases up to 0.11.0 stored them, and as nodes of 0.11.0 forward them. */
+/** Appends jobs with stream names, as releases up to 0.11.0 stored them. */
 import { randomBytes } from 'node:crypto';
 import { vi } from 'vitest';
 import { Produce } from '../../../../src/broker/appends/produce.ts';

@@ -66,16 +66,15 @@ export async function findInStream(
 }
 
 /**
- * Returns the last committed job from `from` on that keeps a name taken in its stream. A job that was replaced or
+ * Returns the last committed job that keeps a name taken in its stream. A job that was replaced or
  * skipped does so as long as the table knows the job that had the name instead.
  */
 export async function findHolderInStream(
   context: QueueContext,
   { groupId, machine, admission }: NamedPartition,
   name: string,
-  from = 0,
 ): Promise<number | undefined> {
-  const search = { from, recordsMax: SEARCHED_MAX };
+  const search = { recordsMax: SEARCHED_MAX };
   for await (const offset of jobsNamed(context, indexedReads(context, groupId), Buffer.from(name), search)) {
     if (!machine.admitted.skipped.has(offset) || admission.findName(undefined, name) !== undefined) return offset;
   }

@@ -73,7 +73,7 @@ export async function changeJobs(parts: JobChangeParts, wanted: JobChange): Prom
     const job = max > 0 && isWanted ? describe(view(), offset, current) : undefined;
     if (job === undefined || !(await matches(parts, wanted, job))) return { records: 0, state: current };
     // Only a search for an error or a letter reads the dead letter.
-    const isSearch = (wanted.error ?? wanted.reason ?? wanted.copy?.offset) !== undefined;
+    const isSearch = (wanted.error ?? wanted.copy?.offset) !== undefined;
     const changed = isSearch ? changeIfStill(parts, [job]) : parts.change([offset]);
     return { records: await changed, state: current };
   }
@@ -125,7 +125,7 @@ export function checkAgeFilter(filter: AgeFilter, state: string | undefined): vo
 
 async function matches(parts: JobChangeParts, wanted: JobChange, job: PartitionJob): Promise<boolean> {
   const { view, reasonIn, isLetterLost } = parts;
-  const { copy, error, reason, olderThanMs = 0, newerThanMs = Number.POSITIVE_INFINITY } = wanted;
+  const { copy, error, olderThanMs = 0, newerThanMs = Number.POSITIVE_INFINITY } = wanted;
   if (hasAgeFilter(wanted)) {
     // The time of death is recorded when the dead letter has been written.
     if (job.deadSinceMs === undefined) return false;
@@ -137,12 +137,9 @@ async function matches(parts: JobChangeParts, wanted: JobChange, job: PartitionJ
   }
   // The offset of a lost letter names the job whose letter is there now.
   if (copy?.offset !== undefined && (await isLetterLost(job.copy!, job.offset))) return false;
-  if ((error ?? reason) === undefined) return true;
-  const isMatch = (text: string | undefined): boolean =>
-    text !== undefined && text === (error ?? text) && text.includes(reason ?? '');
-  if (isMatch(job.error)) return true;
+  if (error === undefined || job.error === error) return true;
   // The queue keeps the start of recent errors only. The dead letter has the whole text.
   const mayBeTruncated = job.state === 'dead' && (job.error?.length ?? 0) >= ERROR_CHARS_MAX - 1;
   if (job.copy === undefined || (job.error !== undefined && !mayBeTruncated)) return false;
-  return isMatch(await reasonIn(job.copy, job.offset));
+  return (await reasonIn(job.copy, job.offset)) === error;
 }

@@ -5,7 +5,6 @@ import { attemptsOf, policyOf } from './retry-policy.ts';
 
 export interface LastAttempts {
   /** Set with any jobs. Without it, a worker cannot tell empty lists from a leader that has none. */
-  readonly marksLast?: boolean | undefined;
   readonly lastAttempts?: readonly JobRange[] | undefined;
   /** The jobs whose attempts start over if this delivery stores a new step. */
   readonly lastAttemptsOfStep?: readonly JobRange[] | undefined;
@@ -28,7 +27,6 @@ export function lastAttemptsAmong(
     ofStep.push(...jobsAt(last.filter(mayRestart)));
   }
   return {
-    marksLast: true,
     ...(ofJob.length > 0 && { lastAttempts: ofJob }),
     ...(ofStep.length > 0 && { lastAttemptsOfStep: ofStep }),
   };
