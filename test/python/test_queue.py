@@ -185,10 +185,10 @@ def test_redrive_refuses_none_as_its_job(either, name):
 
 
 @pytest.mark.parametrize("update", [{}, {"update": True, "add_partitions": True}])
-def test_more_partitions_stay_with_one_warning(client, either, name, caplog, update):
+def test_more_partitions_stay_without_a_warning(client, either, name, caplog, update):
     client.queue(name, partitions=2)
     either.queue(name, partitions=1, **update)
-    assert ["keeps its 2 partitions" in message for message in caplog.messages] == [True]
+    assert caplog.messages == []
     for other in ({"partitions": 3}, {"partitions": 0}, {"partitions": 1, "keep_finished_ms": 1_000}):
         with fails_with("TOPIC_EXISTS"):
             either.queue(name, **other)

@@ -192,7 +192,8 @@ describe('what exists', () => {
     await client.queue('mails', { partitions: 2 });
     await client.admin.setPartitions('mails', 4);
     await client.queue('mails', { partitions: 2, update });
-    expect(warnings).toEqual([expect.stringContaining('keeps its 4 partitions')]);
+    expect((await client.admin.describeTopic('mails')).partitions).toHaveLength(4);
+    expect(warnings).toEqual([]);
     for (const other of [{ partitions: 8 }, { partitions: 0 }, { partitions: 2, keepFinishedMs: 1_000 }]) {
       await expect(client.queue('mails', other)).rejects.toMatchObject({ code: 'TOPIC_EXISTS' });
     }
