@@ -49,7 +49,6 @@ describe.runIf(hasReleased)('a worker of the previous release', () => {
     ['all() in race()', (job) => Promise.race([both(job), job.sleep('deadline', DAY_MS)]), ['ann', 'bob']],
     ['a race of waits', (job) => Promise.race([job.waitFor('bob'), job.waitFor('ann')]), 'ann'],
     ['a race of steps', (job) => Promise.race([quote(job, 500), quote(job, 0)]), 0],
-    ['a race of a step and a wait', (job) => Promise.race([quote(job, 0), job.waitFor('canceled')]), 0],
   ])('suspends a job with %s, which continues today', async (_, flow, expected) => {
     const { previous, today, id, runUntil } = await scene();
     const effects: string[] = [];

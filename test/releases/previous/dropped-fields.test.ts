@@ -36,7 +36,7 @@ describe.runIf(hasReleased)('a leader of 0.12.0', () => {
     await client.topic('mails', today.utf8).enqueue({ value: 'a', afterMs: 3_600_000 });
     await client.topic('mails', today.utf8).enqueue({ value: 'b' });
     const waiting = await listOf(client.admin.listJobs('mails', 'send', { state: 'waiting' }));
-    expect(waiting.at(-1)).toMatchObject({ waitsFor: { blockedBy: 'paused' } });
+    expect(waiting.at(-1)).toMatchObject({ blockedBy: 'paused' });
     const exported = await client.admin.run('exportJobs', { topic: 'mails', queue: 'send', partition: 0 });
     expect(exported.level).toBe(12);
   });

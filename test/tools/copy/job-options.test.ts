@@ -326,7 +326,6 @@ describe('a backup', () => {
   test('keeps the name of the first job with options, if that arrives during it', async () => {
     await using scene = await Scene.start();
     await create(scene.source);
-    await scene.source.admin.upgradeCluster();
     const job = { ...REMINDER, value: 'a', name: 'a' };
     const client = actingBefore(scene.source, 'exportJobs', () => mailsOf(scene.source).enqueue(job));
     await scene.save('backup', { client });
@@ -448,8 +447,6 @@ describe('a backup', () => {
 
   test('keeps since when a job has waited', async () => {
     await using scene = await Scene.start();
-    await scene.target.admin.upgradeCluster();
-    await scene.source.admin.upgradeCluster();
     await create(scene.source);
     const { id } = await mailsOf(scene.source).enqueue({ value: 'a' });
     for await (const job of mailsOf(scene.source).queue('send').jobs()) {

@@ -37,10 +37,15 @@ test('needs a majority only to confirm a level that is too low', async () => {
 });
 
 describe.runIf(hasReleased)('a cluster of the previous release', () => {
-  /** @returns the address of its only node. */
-  async function startHeldAt(featureLevelMax: number, dataDir: string): Promise<string> {
+  /** Founds a cluster at a level, which no setting holds afterward. @returns the address of its only node. */
+  async function startAt(featureLevelMax: number, dataDir: string): Promise<string> {
     const { createBroker } = await (await Released.build()).module('logdrive');
-    const broker = await createBroker({ dataDir, listen: '127.0.0.1:0', featureLevelMax, log: { level: 'silent' } });
+    const config = { dataDir, listen: '127.0.0.1:0', log: { level: 'silent' } } as const;
+    {
+      await using founder = await createBroker({ ...config, featureLevelMax });
+      await founder.ready();
+    }
+    const broker = await createBroker(config);
     await broker.ready();
     onTestFinished(() => broker.stop());
     return broker.url!;
@@ -49,23 +54,23 @@ describe.runIf(hasReleased)('a cluster of the previous release', () => {
   test('below the level is refused by every command, which changes nothing and names the step that helps', async () => {
     await using scene = await Scene.start();
     await using today = await Region.start();
-    const held = await startHeldAt(LEVEL_MIN - 1, scene.pathOf('data'));
-    await using client = await connect(held);
+    const address = await startAt(LEVEL_MIN - 1, scene.pathOf('data'));
+    await using client = await connect(address);
     await client.admin.createTopic({ name: 'own' });
     await today.admin.createTopic({ name: 'orders' });
     await scene.save('backup', { client: today.client });
     const commands: readonly (readonly [role: string, words: string])[] = [
-      ['cluster', `snapshot save ${scene.pathOf('refused')} -s ${held}`],
-      ['cluster', `snapshot save - -s ${held}`],
-      ['cluster', `snapshot save ${scene.pathOf('repository')}/ -s ${held}`],
-      ['cluster', `snapshot restore ${scene.pathOf('backup')} -s ${held}`],
-      ['source', `mirror --from ${held} --to ${today.url}`],
-      ['target', `mirror --from ${today.url} --to ${held}`],
-      ['target', `mirror status --to ${held}`],
-      ['target', `mirror promote --to ${held}`],
-      ['source', `mirror switch --from ${held} --to ${today.url}`],
-      ['target', `mirror switch --from ${today.url} --to ${held}`],
-      ['source', `mirror reinstate --from ${held} --force`],
+      ['cluster', `snapshot save ${scene.pathOf('refused')} -s ${address}`],
+      ['cluster', `snapshot save - -s ${address}`],
+      ['cluster', `snapshot save ${scene.pathOf('repository')}/ -s ${address}`],
+      ['cluster', `snapshot restore ${scene.pathOf('backup')} -s ${address}`],
+      ['source', `mirror --from ${address} --to ${today.url}`],
+      ['target', `mirror --from ${today.url} --to ${address}`],
+      ['target', `mirror status --to ${address}`],
+      ['target', `mirror promote --to ${address}`],
+      ['source', `mirror switch --from ${address} --to ${today.url}`],
+      ['target', `mirror switch --from ${today.url} --to ${address}`],
+      ['source', `mirror reinstate --from ${address} --force`],
     ];
     await Promise.all(
       commands.map(async ([role, words]) => {
@@ -80,17 +85,17 @@ describe.runIf(hasReleased)('a cluster of the previous release', () => {
     expect(await listOf(today.admin.listTopics())).toMatchObject([{ name: 'orders' }]);
     expect(existsSync(scene.pathOf('refused.partial'))).toBe(false);
 
-    await logdriveOk(['cluster', 'upgrade', '-s', held]);
-    await logdriveOk(['snapshot', 'save', scene.pathOf('refused'), '-s', held]);
+    await logdriveOk(['cluster', 'upgrade', '-s', address]);
+    await logdriveOk(['snapshot', 'save', scene.pathOf('refused'), '-s', address]);
   });
 
   test.each([LEVEL_MIN - 1, LEVEL_MIN])('at level %i shows it to a user without any permission', async (level) => {
     await using scene = await Scene.start();
-    const held = await startHeldAt(level, scene.pathOf('data'));
-    await using owner = await connect(held);
+    const address = await startAt(level, scene.pathOf('data'));
+    await using owner = await connect(address);
     await owner.admin.setUser({ name: 'guest' });
     const { token } = await owner.admin.createToken('guest');
-    await using guest = await connect(held, { auth: { token } });
+    await using guest = await connect(address, { auth: { token } });
     await expect(guest.admin.overview()).rejects.toMatchObject({ code: 'FORBIDDEN' });
     const outcome = await expectLevelMin(nodePlatform, guest, 'cluster').catch((error: LogError) => error.code);
     expect(outcome).toBe(level < LEVEL_MIN ? 'UNSUPPORTED' : undefined);

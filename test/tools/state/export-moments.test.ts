@@ -177,7 +177,6 @@ const STORIES: Readonly<Record<string, (story: Story) => Promise<void>>> = {
 };
 
 async function tell(eu: Region, events: (story: Story) => Promise<void>, streams = false): Promise<Story> {
-  await eu.admin.upgradeCluster();
   await eu.admin.createTopic({ name: 'mails', streams });
   await eu.admin.ensureQueue({ topic: 'mails', name: 'send' });
   const story = new Story(eu);

@@ -52,11 +52,12 @@ export const DEFAULT_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'unmarked-value-accepted',
-    mistake: 'A client leaves the check of empty values to the nodes, which delete the key in an upgraded cluster.',
+    mistake: 'Neither clients nor nodes refuse an empty value without isNull, which then deletes its key.',
     edits: [
       { file: EMPTY_VALUES, from: 'value.length === 0 && isNull === undefined && key !== undefined', to: 'false' },
+      { file: 'src/broker/appends/record-check.ts', from: 'isTombstone && isNull === undefined', to: 'false' },
     ],
-    alone: ['compaction', 'upgrade'],
+    alone: ['compaction'],
   },
   {
     id: 'replay-undeclared',
