@@ -1,4 +1,4 @@
-/** The files that the executables of earlier releases have written can be restored. */
+/** Backup files of the formats that have no golden file can be restored. */
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
@@ -19,7 +19,6 @@ async function saveAsReleased(version: Version, address: string, path: string): 
 test.runIf(hasReleased).each([
   { format: 2, version: '0.2.0', settings: { compaction: {} } },
   { format: 3, version: '0.3.0', settings: { streams: true } },
-  { format: 5, version: '0.4.0', settings: { streams: true } },
 ] as const)('a file of format $format that $version wrote restores', async ({ format, version, settings }) => {
   await using scene = await Scene.start();
   await using node = await startNode(version);

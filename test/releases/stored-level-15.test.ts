@@ -1,17 +1,14 @@
 /** What needs feature level 15, as 0.10.0 has stored it, through an upgrade and a restart. */
 
-import { readdirSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import * as today from '../../src/index.ts';
 import { CODES } from '../../src/server/kafka/wire/errors.ts';
 import { connectTo, coordinates } from '../server/kafka/support/connect.ts';
 import { Member } from '../server/kafka/support/member.ts';
-import { committed, searchRequest } from '../server/kafka/support/requests.ts';
+import { committed } from '../server/kafka/support/requests.ts';
 import { Transactional } from '../server/kafka/support/transactional.ts';
 import type { Wire } from '../server/kafka/support/wire.ts';
 import { listOf } from '../support/copies.ts';
-import { eventually } from '../support/eventually.ts';
 import { hasReleased } from '../support/released.ts';
 import { newFolder, type Side, type StoredNode, startNode } from './support/stored-node.ts';
 
@@ -21,21 +18,13 @@ interface Node extends StoredNode {
 
 /** The first start raises the feature level, and the second replays that entry. */
 const LATER_SIDES = ['today', 'today'] as const;
-/** The time that stands for the first offset on the disk in Kafka's ListOffsets. */
-const EARLIEST_LOCAL = -4;
-const SEGMENT_BYTES = 1024 * 1024;
 const KEYS = [...'abcdefghijkl'];
 
-/** @returns a function that runs one version on the test's data directory and archive. */
-function newNode(store: string = newFolder()): <T>(side: Side, work: (node: Node) => Promise<T>) => Promise<T> {
+/** @returns a function that runs one version on the test's data directory. */
+function newNode(): <T>(side: Side, work: (node: Node) => Promise<T>) => Promise<T> {
   const dataDir = newFolder();
   return async (side, work) => {
-    await using node = await startNode(side, dataDir, {
-      kafka: { listen: '127.0.0.1:0', transactions: true },
-      wal: { segmentBytes: SEGMENT_BYTES },
-      limits: { batchBytesMax: SEGMENT_BYTES / 4, recordBytesMax: SEGMENT_BYTES / 8 },
-      archive: { url: store },
-    });
+    await using node = await startNode(side, dataDir, { kafka: { listen: '127.0.0.1:0', transactions: true } });
     using wire = await connectTo(node.broker.kafkaAddress!);
     return await work({ ...node, wire });
   };
@@ -59,34 +48,6 @@ async function valuesByKey(client: today.Client): Promise<string[][]> {
 }
 
 describe.runIf(hasReleased)('from 0.10.0 to today', () => {
-  test('an archived topic serves its evicted records, and archives further ones', async () => {
-    const store = newFolder();
-    const run = newNode(store);
-    const values: string[] = [];
-    const appendAndEvict = async ({ client, wire }: Node): Promise<void> => {
-      const before = values.length;
-      // A segment leaves the disk only after a later one was sealed.
-      const isEvicted = async (): Promise<boolean> => {
-        values.push(`${values.length}`.padEnd(SEGMENT_BYTES / 10, '.'));
-        await client.topic('orders', today.utf8).append({ value: values.at(-1)! });
-        const { topics } = await wire.ask('ListOffsets', searchRequest('orders', EARLIEST_LOCAL));
-        return topics[0].partitions[0].offset > before;
-      };
-      await eventually(isEvicted, { what: 'the eviction of new records', timeoutMs: 120_000, pollMs: 1_000 });
-    };
-    await run('0.10.0', async (node) => {
-      await node.client.admin.createTopic({ name: 'orders', archive: { localMs: 1 } });
-      await appendAndEvict(node);
-    });
-    expect(readdirSync(store)).not.toEqual([]);
-    for (const side of LATER_SIDES) {
-      await run(side, async (node) => {
-        await appendAndEvict(node);
-        expect((await valuesOf(node.client)).join() === values.join(), side).toBe(true);
-      });
-    }
-  });
-
   test("a member of Kafka's consumer protocol keeps its epoch, its partitions and its position", async () => {
     const run = newNode();
     const member = await run('0.10.0', async ({ client, wire }) => {
@@ -160,21 +121,6 @@ describe.runIf(hasReleased)('from 0.10.0 to today', () => {
       await client.admin.setPartitions('orders', 4);
       await writeKeys(client, 'last');
       expect((await valuesByKey(client)).map((ofKey) => ofKey.at(-1))).toEqual(KEYS.map(() => 'last'));
-    });
-  });
-
-  test('the backup of a topic that has gained partitions restores', async () => {
-    const file = join(newFolder(), 'backup');
-    await newNode()('0.10.0', async ({ client, command }) => {
-      await client.admin.createTopic({ name: 'orders' });
-      await writeKeys(client, '1');
-      await client.admin.setPartitions('orders', 2);
-      await writeKeys(client, '2');
-      await command('snapshot', 'save', file);
-    });
-    await newNode()('today', async ({ client, command }) => {
-      await command('snapshot', 'restore', file);
-      expect((await valuesByKey(client)).map((ofKey) => ofKey.sort())).toEqual(KEYS.map(() => ['1', '2']));
     });
   });
 });

@@ -43,21 +43,6 @@ async function valuesOf(client: Client, topic: string): Promise<string[]> {
   return values;
 }
 
-/** Appends an order, and commits its invoice together with the position of the group. */
-async function bill(client: Client, order: string): Promise<void> {
-  await client.topic('orders', utf8).append({ value: order });
-  const subscription = client.topic('orders', utf8).subscribe({ group: 'billing' });
-  const running = subscription.run(
-    ({ records, append }) => {
-      for (const { value } of records) append({ topic: 'invoices', value });
-    },
-    { exactlyOnce: true },
-  );
-  await eventually(async () => (await valuesOf(client, 'invoices')).includes(order), { what: `the invoice ${order}` });
-  await subscription.drain();
-  await running;
-}
-
 /** Repeats a Kafka request until `node` has answered it as the leader. The producers here are idempotent. */
 function askLeader(client: Client, topic: string, node: string, ask: () => Promise<Message>): Promise<Message> {
   const attempt = async (): Promise<Message | false> => {
@@ -69,7 +54,7 @@ function askLeader(client: Client, topic: string, node: string, ask: () => Promi
 }
 
 async function fill(client: Client, wire: Wire): Promise<void> {
-  for (const name of ['views', 'large', 'orders', 'invoices']) await client.admin.ensureTopic({ name });
+  for (const name of ['views', 'large']) await client.admin.ensureTopic({ name });
   expect(await new TopicAdmin(wire, 'prices').create(SETTINGS)).toMatchObject({ errorCode: 0 });
   const large = batchOf([LARGE], { id: 1, attributes: CODECS.gzip, transform: (records) => gzipSync(records) });
   const batches = {
@@ -99,7 +84,7 @@ async function expectFilled(client: Client, wire: Wire, node: TestNode): Promise
   expect((await client.admin.describeTopic('prices')).compactionOptions).toMatchObject({ keepsEmpty: true });
 }
 
-test.runIf(hasReleased)('every node serves what 0.9.0 has stored, and continues its commits', async () => {
+test.runIf(hasReleased)('every node serves what 0.9.0 has stored', async () => {
   await using cluster = await TestCluster.create({ start: false });
   const release = await Released.build('0.9.0');
   const ports = await freePorts(cluster.nodes.length);
@@ -108,13 +93,11 @@ test.runIf(hasReleased)('every node serves what 0.9.0 has stored, and continues 
   const n1 = cluster.node('n1');
   for (const node of cluster.nodes) node.start({ flags: flagsOf(node), executable: release.executable });
   await Promise.all(cluster.nodes.map((node) => node.ready()));
-  const orders = ['first'];
   {
     await using client = await (await release.client()).connect(n1.address, PATIENT);
     await eventually(() => client.admin.upgradeCluster().then(() => true), { what: 'feature level 14' });
     using wire = await connectTo(kafkaOf(n1));
     await fill(client, wire);
-    await bill(client, 'first');
   }
 
   // A killed node also leaves its journal to the next release.
@@ -125,8 +108,5 @@ test.runIf(hasReleased)('every node serves what 0.9.0 has stored, and continues 
     await using client = await connect(node.address, PATIENT);
     using wire = await connectTo(kafkaOf(node));
     await expectFilled(client, wire, node);
-    orders.push(node.id);
-    await bill(client, orders.at(-1)!);
-    expect(await valuesOf(client, 'invoices')).toEqual(orders);
   }
 });

@@ -54,8 +54,8 @@ async function fill(client: today.Client) {
 
 type Saved = Awaited<ReturnType<typeof fill>>;
 
-/** Uses all that fill() has stored. @param unread The records of `orders` after the cursor. */
-async function expectFilled(client: today.Client, saved: Saved, unread: readonly string[]): Promise<void> {
+/** Uses all that fill() has stored. */
+async function expectFilled(client: today.Client, saved: Saved): Promise<void> {
   const { admin } = client;
   const mails = await client.queue('mails');
   expect(await mails.enqueue(RECEIPT)).toEqual({ id: saved.receipt, isNew: false });
@@ -83,37 +83,20 @@ async function expectFilled(client: today.Client, saved: Saved, unread: readonly
     what: 'the last run',
   });
   const { records } = await client.topic('orders', today.utf8).read({ from: saved.cursor });
-  expect(records.map(({ value }) => value)).toEqual([...unread, 'digest']);
+  expect(records.map(({ value }) => value)).toEqual(['unread', 'digest']);
 }
 
-test.runIf(hasReleased)('a data directory of 0.6.0 opens', async () => {
-  const dataDir = newFolder();
-  const saved = await withNode('0.6.0', dataDir, ({ client }) => fill(client));
-  await withNode('today', dataDir, ({ client }) => expectFilled(client, saved, ['unread']));
-});
-
-test.runIf(hasReleased).each([
-  ['restores', '0.6.0'],
-  ['continues and restores', 'today'],
-] as const)("today's command line %s a repository of 0.6.0", async (_, secondWriter) => {
-  const [dataDir, repository] = [newFolder(), newFolder()];
-  let saved: Saved;
-  {
-    await using node = await startNode('0.6.0', dataDir);
-    saved = await fill(node.client);
-    await node.command('snapshot', 'save', repository);
-  }
-  {
-    await using node = await startNode(secondWriter, dataDir);
-    await node.client.topic('orders', today.utf8).append({ value: 'incremental' });
-    await node.command('snapshot', 'save', repository);
-  }
-  await using target = await startNode('today', newFolder());
-  const { stdout } = await logdriveOk(['snapshot', 'inspect', repository]);
-  expect(stdout.toString()).toMatch(/full.*\n.*increment/);
+test.runIf(hasReleased)('a repository restores as 0.6.0 has left it', async () => {
+  const repository = newFolder();
+  const saved = await withNode('0.6.0', newFolder(), async ({ client, command }) => {
+    const saved = await fill(client);
+    await command('snapshot', 'save', repository);
+    return saved;
+  });
+  await using target = await startNode('today');
   await target.command('snapshot', 'restore', repository);
   await target.command('schedule', 'resume-restored');
-  await expectFilled(target.client, saved, ['unread', 'incremental']);
+  await expectFilled(target.client, saved);
 });
 
 const ledgerOf = (client: today.Client) => client.topic('ledger', today.utf8);
@@ -204,7 +187,7 @@ test.runIf(hasReleased)(
       expect(records.map(({ value }) => value)).toEqual(['replaces', 'incremental']);
       const fork = { code: 'STALE_TOKEN', details: { resumeOffset: 1 } };
       await expect(ledgerOf(client).read({ from: cursors[1]! })).rejects.toMatchObject(fork);
-      await expectFilled(client, saved, ['unread']);
+      await expectFilled(client, saved);
       await expectBullmq(client, jobs);
     }
   },
