@@ -1,22 +1,17 @@
 /** Runs many tasks at once, within limits. */
+import { mapBounded } from '../../base/map-bounded.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 
 /** With this many requests in flight, 500 topics take about one second per request if the clusters are 50 ms apart. */
 const TASKS_AT_ONCE = 32;
 
-/** Runs a task for each item, a few at a time. After a failure it starts no more, and throws when all have ended. */
+/** mapBounded() with the tools' limit, for tasks without a result. */
 export async function concurrently<T>(
   items: Iterable<T>,
   task: (item: T) => Promise<void>,
   atOnce: number = TASKS_AT_ONCE,
 ): Promise<void> {
-  const left = [...items].reverse();
-  const failures: unknown[] = [];
-  const work = async (): Promise<void> => {
-    while (left.length > 0 && failures.length === 0) await task(left.pop()!).catch((error) => failures.push(error));
-  };
-  await Promise.all(Array.from({ length: Math.min(atOnce, left.length) }, work));
-  if (failures.length > 0) throw failures[0];
+  await mapBounded(items, task, atOnce);
 }
 
 /**
