@@ -5,7 +5,7 @@
  */
 import { QueryClient, useQuery } from '@tanstack/preact-query';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { Slots } from '../base/slots.ts';
+import { Semaphore } from '../base/semaphore.ts';
 import { noteError, textOf } from './session.ts';
 
 /** Names a request, followed by every argument on which its response depends. */
@@ -47,7 +47,7 @@ const DETAILS_SHOW_MS = 500;
 /** How many rows that are not on the screen have their details read again in one round. */
 const HIDDEN_DETAILS_PER_ROUND = 20;
 /** The requests for the details of rows take turns, to spread their load. */
-export const detailSlots: Slots = new Slots(4);
+export const detailSlots: Semaphore = new Semaphore(4);
 
 const queries = new QueryClient({
   // The client retries by itself, and a node on this machine is reachable while the browser is offline.

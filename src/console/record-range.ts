@@ -5,7 +5,7 @@
  * `failures`. Records with equal times come in the order that record-history.ts reverses.
  */
 
-import { Slots } from '../base/slots.ts';
+import { Semaphore } from '../base/semaphore.ts';
 import { LogError, type StartAt, type Topic, type TopicInfo } from '../client/browser.ts';
 import { recordsOfPage } from '../client/records/page-records.ts';
 import {
@@ -197,6 +197,6 @@ export async function readPageAfter(
 }
 
 function mapInTurns<Item, T>(items: readonly Item[], read: (item: Item) => Promise<T>): Promise<T[]> {
-  const slots = new Slots(READS_AT_ONCE);
+  const slots = new Semaphore(READS_AT_ONCE);
   return Promise.all(items.map((item) => slots.run(() => read(item))));
 }

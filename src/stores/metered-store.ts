@@ -4,8 +4,9 @@
  * A call holds its turn only while the store works on it, and never between the calls of a writer or the rows of a
  * list. So no caller waits for a turn while it holds one. Closing fails all calls at once, even those that hang.
  */
-import { Semaphore } from '../../storage/index.ts';
+
 import type { Metrics } from '../base/metrics.ts';
+import { Semaphore } from '../base/semaphore.ts';
 import { type ObjectWriter, type PartialObject, type Store, type StoredObject, StoreError } from '../base/store.ts';
 
 export class MeteredStore implements Store {

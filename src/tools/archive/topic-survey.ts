@@ -1,9 +1,9 @@
 /** What a restore can take from the archive of one topic. This only reads the store, and needs no cluster. */
 
 import type { ObjectHead, ObjectIndex } from '../../../storage/archive/index.ts';
-import { Semaphore } from '../../../storage/index.ts';
 import { countOf } from '../../base/format.ts';
 import { mapBounded, REQUESTS_AT_ONCE } from '../../base/map-bounded.ts';
+import { Semaphore } from '../../base/semaphore.ts';
 import type { Store } from '../../base/store.ts';
 import { UsageError } from '../../base/usage-error.ts';
 import { type ArchivedTopic, decodeArchivedTopic, isNewer } from '../../protocol/archived-topic.ts';

@@ -1,6 +1,7 @@
 /** A mirror from getting the lock until losing it. It polls each topic, runs the rounds of state, and reports. */
+
 import { setMaxListeners } from 'node:events';
-import { Semaphore } from '../../../storage/index.ts';
+import { Semaphore } from '../../base/semaphore.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Client } from '../../client/index.ts';
 import { isCovered, LogError } from '../../protocol/index.ts';

@@ -1,12 +1,13 @@
 /** A trim waits for a dead-letter topic that is not being copied, unless the target has the letters of the source. */
 // @module-tag slow
+
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { Semaphore } from '../../../src/base/semaphore.ts';
 import { type Client, LogError, nodePlatform } from '../../../src/client/index.ts';
 import { MirrorState, stateRows } from '../../../src/tools/mirror/state.ts';
 import { switchOver } from '../../../src/tools/mirror/switch.ts';
 import { TopicCopy } from '../../../src/tools/mirror/topic-copy.ts';
 import { clusterIdOf } from '../../../src/tools/mirror/topics.ts';
-import { Semaphore } from '../../../storage/index.ts';
 import { copy, intercepted, listOf, Mirror, QUICK, Region, until } from './support.ts';
 
 let eu: Region;

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
-import { Slots } from '../../src/base/slots.ts';
+import { Semaphore } from '../../src/base/semaphore.ts';
 import { Operation } from '../../src/client/connection/operation.ts';
 import type { Platform } from '../../src/client/connection/platform.ts';
 
 const PLATFORM = { clock: { monotonicMs: () => 0 } } as Platform;
 
 test('requests start in order, and neither a failed nor an aborted one keeps a slot', async () => {
-  const slots = new Slots(1);
+  const slots = new Semaphore(1);
   const started: string[] = [];
   const run = (name: string, signal?: AbortSignal): Promise<void> =>
     slots.run(

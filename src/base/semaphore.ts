@@ -1,4 +1,4 @@
-/** Limits how many requests of one kind a client has in flight. Further ones start in the order of their calls. */
+/** Limits how many tasks run at once. The others start in the order of their calls. Storage has its own. */
 import { Fifo } from './fifo.ts';
 
 /** A caller that can stop waiting. */
@@ -6,7 +6,7 @@ interface Waiter {
   race(turn: Promise<void>): Promise<void>;
 }
 
-export class Slots {
+export class Semaphore {
   readonly #queued = new Fifo<() => void>();
   #free: number;
 
@@ -14,18 +14,20 @@ export class Slots {
     this.#free = count;
   }
 
-  /** Runs `request` once a slot is free. @throws the error that stops the waiter meanwhile. */
-  async run<T>(request: () => Promise<T>, waiter?: Waiter): Promise<T> {
+  /** Runs `task` once a slot is free. @throws the error that stops the waiter meanwhile. */
+  async run<T>(task: () => Promise<T>, waiter?: Waiter): Promise<T> {
     if (this.#free > 0) this.#free--;
     else {
       const turn = new Promise<void>((resolve) => this.#queued.push(resolve));
-      await (waiter?.race(turn) ?? turn).catch((error: unknown) => {
+      try {
+        await (waiter?.race(turn) ?? turn);
+      } catch (error) {
         void turn.then(() => this.#release());
         throw error;
-      });
+      }
     }
     try {
-      return await request();
+      return await task();
     } finally {
       this.#release();
     }
