@@ -1,24 +1,28 @@
-/** Exponential backoff without jitter, for retries within a node. Clients have their own, with jitter. */
+/** Exponential backoff without jitter. Clients have their own, with jitter. */
+
+/** The delay for a caller that counts its own retries: `minMs` for retry 0, then growing up to `maxMs`. */
+export function backoffMs(minMs: number, maxMs: number, retry: number): number {
+  // The power is kept finite, because zero times infinity is NaN.
+  return Math.min(maxMs, minMs * Math.min(2 ** retry, Number.MAX_VALUE));
+}
+
 export class Backoff {
   readonly #minMs: number;
   readonly #maxMs: number;
-  #nextMs: number;
+  #retries = 0;
 
   constructor(minMs: number, maxMs: number) {
     this.#minMs = minMs;
     this.#maxMs = maxMs;
-    this.#nextMs = minMs;
   }
 
-  /** Returns the delay before the next attempt: `minMs` first, then twice the last one, up to `maxMs`. */
+  /** Returns the delay before the next attempt. */
   next(): number {
-    const delayMs = this.#nextMs;
-    this.#nextMs = Math.min(2 * delayMs, this.#maxMs);
-    return delayMs;
+    return backoffMs(this.#minMs, this.#maxMs, this.#retries++);
   }
 
   /** Starts again at `minMs`, after a success. */
   reset(): void {
-    this.#nextMs = this.#minMs;
+    this.#retries = 0;
   }
 }

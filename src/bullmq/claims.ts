@@ -23,6 +23,7 @@
  */
 
 import { randomUUID } from 'node:crypto';
+import { sleep } from '../base/sleep.ts';
 import type { ListedJob } from '../client/index.ts';
 import { enqueue, type OnStored } from './adding.ts';
 import type { Cell } from './cells.ts';
@@ -30,7 +31,7 @@ import { hasCode, unless } from './errors.ts';
 import { checkReplaced, dropQueued, type FoundJob, inspect, isQueued, statusOf } from './lookup.ts';
 import { recordOf, type StoredJob } from './records.ts';
 import type { Store } from './store.ts';
-import { sleep } from './timing.ts';
+import { timers } from './timing.ts';
 import { skipWarning } from './warnings.ts';
 
 export interface Claim {
@@ -103,7 +104,7 @@ export async function checkLateJob(store: Store, id: string, { name, atMs }: Cla
 /** Waits briefly for the writer of a claim to store its job. @returns false if that writer seems dead. */
 export async function yieldTo({ atMs }: Claim): Promise<boolean> {
   const ageMs = Math.abs(Date.now() - atMs);
-  if (ageMs < PATIENCE_MS) await sleep(POLL_MS + ageMs / 10);
+  if (ageMs < PATIENCE_MS) await sleep(timers, POLL_MS + ageMs / 10);
   return ageMs < PATIENCE_MS;
 }
 

@@ -1,7 +1,9 @@
 /** The part of a back end that names its queue, opens it, waits on it and closes it. */
+
 import { EventEmitter } from 'node:events';
 import type { StreamReadRaw } from 'bullmq';
 import * as bullmq from 'bullmq';
+import { sleep } from '../base/sleep.ts';
 import { connectionClosed, unsupported } from './errors.ts';
 import type { EventEntry } from './events.ts';
 import { topicOf } from './names.ts';
@@ -11,7 +13,7 @@ import { persist, RETRY_MS } from './outages.ts';
 import type { Session } from './session.ts';
 import type { Store } from './store.ts';
 import { type Next, NO_JOB, Taker } from './taker.ts';
-import { sleep } from './timing.ts';
+import { timers } from './timing.ts';
 
 export class Lifecycle extends EventEmitter {
   readonly minimumBlockTimeout = 0.001;
@@ -102,7 +104,7 @@ export class Lifecycle extends EventEmitter {
       return (await this.keepingLocks(this.#takerOf(await this.#store())?.next(token, true))) ?? NO_JOB;
     } catch (error) {
       // BullMQ repeats a failed call at once.
-      await sleep(RETRY_MS, this.#disconnection.signal);
+      await sleep(timers, RETRY_MS, this.#disconnection.signal);
       if (this.closing) return NO_JOB;
       throw error;
     }

@@ -2,9 +2,10 @@
  * What every worker must know before it starts a job. A worker acts on a copy that is at most FRESH_MS old, so a busy
  * one makes no request per job. A writer that waits for that long knows that all later deliveries see its change.
  */
+import { sleep } from '../base/sleep.ts';
 import type { Cells } from './cells.ts';
 import { offsetOf } from './names.ts';
-import { monotonicMs, sleep } from './timing.ts';
+import { monotonicMs, timers } from './timing.ts';
 
 export interface Notice {
   /** Jobs below this offset may have notes at their first delivery. */
@@ -57,7 +58,7 @@ export class Notices {
       return { notedBelow: below };
     });
     if (offset < this.#announcedBelow) return;
-    await sleep(FRESH_MS);
+    await sleep(timers, FRESH_MS);
     this.#announcedBelow = Math.max(this.#announcedBelow, below);
   }
 

@@ -1,6 +1,7 @@
 /** Waits through outages, for the calls whose failure would cost a job an attempt. */
+import { sleep } from '../base/sleep.ts';
 import { LogError } from '../client/index.ts';
-import { type Report, sleep } from './timing.ts';
+import { type Report, timers } from './timing.ts';
 
 export const RETRY_MS = 1_000;
 
@@ -12,7 +13,7 @@ export async function persist<T>(signal: AbortSignal, call: () => Promise<T>, re
     } catch (error) {
       if (!LogError.is(error) || !error.retriable) throw error;
       if (!signal.aborted) report?.(error);
-      await sleep(RETRY_MS, signal);
+      await sleep(timers, RETRY_MS, signal);
       if (signal.aborted) throw error;
     }
   }

@@ -2,13 +2,16 @@
  * The lookup behind waitUntilFinished(). BullMQ listens for the job's event, and asks once whether the job has already
  * ended. An event can be lost, so that question is answered only when the job has ended, by polling.
  */
+
 import type { Job } from 'bullmq';
+import { backoffMs } from '../base/backoff.ts';
+import { sleep } from '../base/sleep.ts';
 import { hasCode, missingJob } from './errors.ts';
 import { describeJob, findAskedJob, findJob } from './lookup.ts';
 import { persist } from './outages.ts';
 import { jobOffsets } from './records.ts';
 import type { Store } from './store.ts';
-import { sleep } from './timing.ts';
+import { timers } from './timing.ts';
 
 /** A status, and the result or the reason of the failure. */
 export type Outcome = [status: number, value: string];
@@ -37,11 +40,11 @@ export async function awaitOutcome(
   try {
     const store = await opening;
     const { closed } = store;
-    for (let pollMs = POLL_MS_MIN; !closed.aborted && isAwaited(); pollMs = Math.min(2 * pollMs, POLL_MS_MAX)) {
+    for (let polls = 0; !closed.aborted && isAwaited(); polls++) {
       const outcome = await persist(closed, () => outcomeOf(store, id));
       if (outcome[0] > UNFINISHED) return outcome;
-      const eventMs = pollMs === POLL_MS_MIN ? EVENT_MS : POLL_MS_MAX;
-      await sleep(outcome[0] === MISSING ? eventMs : pollMs, closed);
+      const eventMs = polls === 0 ? EVENT_MS : POLL_MS_MAX;
+      await sleep(timers, outcome[0] === MISSING ? eventMs : backoffMs(POLL_MS_MIN, POLL_MS_MAX, polls), closed);
       if (outcome[0] === MISSING) return [MISSING, missingJob(key, 'isFinished').message];
     }
     return [UNFINISHED, ''];

@@ -2,8 +2,10 @@
  * Takes jobs for one Worker. BullMQ first waits for a job and then asks for it, and fills its free slots one call at a
  * time. One request serves all of those calls: its jobs are *ready* until BullMQ asks, or else return to the queue.
  */
+
 import { setMaxListeners } from 'node:events';
 import type { JobJson, RateLimiterOptions, WorkerOptions } from 'bullmq';
+import { sleep } from '../base/sleep.ts';
 import type { JobLeases, LeasedJob } from '../client/index.ts';
 import type { ActiveJob } from './active.ts';
 import { unless } from './errors.ts';
@@ -15,7 +17,7 @@ import { persist } from './outages.ts';
 import { jobOffsets, jsonOf, type StoredJob } from './records.ts';
 import { getScheduler } from './schedulers.ts';
 import type { Store } from './store.ts';
-import { HOUR_MS, sleep, type Timer, timers } from './timing.ts';
+import { HOUR_MS, type Timer, timers } from './timing.ts';
 
 type Lease = LeasedJob<StoredJob, string>;
 
@@ -120,7 +122,7 @@ export class Taker {
       for (const job of this.#ownJobs()) active.forget(job);
       return this.#leases.close({ abandon: true });
     };
-    sleep(this.#lockMs + HOLD_MS_MIN, closed)
+    sleep(timers, this.#lockMs + HOLD_MS_MIN, closed)
       .then(abandon)
       .catch(report);
   }
@@ -238,7 +240,7 @@ export class Taker {
   async #keepAnnouncing(): Promise<void> {
     const { signal } = this.#closer;
     for (;;) {
-      await sleep(ANNOUNCE_MS, signal);
+      await sleep(timers, ANNOUNCE_MS, signal);
       if (signal.aborted) return;
       await persist(signal, () => announceHold(this.#store, this.#lockMs)).catch(this.#store.report);
     }

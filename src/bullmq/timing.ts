@@ -1,4 +1,4 @@
-/** Waits and deferred work. They use the client's timers, which the fake timers of a test do not replace. */
+/** Timers and deferred work. They use the client's timers, which the fake timers of a test do not replace. */
 import { nodePlatform, type Platform } from '../client/index.ts';
 
 export const HOUR_MS = 3_600_000;
@@ -11,20 +11,6 @@ export const timers: Platform['timers'] = nodePlatform.timers;
 
 export function monotonicMs(): number {
   return nodePlatform.clock.monotonicMs();
-}
-
-/** Resolves after the delay, or as soon as the signal aborts. */
-export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
-  if (ms <= 0 || signal?.aborted) return Promise.resolve();
-  return new Promise((resolve) => {
-    const end = (): void => {
-      timer.cancel();
-      signal?.removeEventListener('abort', end);
-      resolve();
-    };
-    const timer = timers.after(ms, end);
-    signal?.addEventListener('abort', end);
-  });
 }
 
 /** Background work that runs once for all requests within a delay, and never concurrently with itself. */

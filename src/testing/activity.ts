@@ -3,6 +3,7 @@
  * Only their state decides, never the time without progress, so a slow machine gets the same answer.
  */
 
+import { backoffMs } from '../base/backoff.ts';
 import { sleep } from '../base/sleep.ts';
 import { type Client, LogError, nodePlatform } from '../client/index.ts';
 import type { JobInfo, JobState, QueueInfo } from '../protocol/index.ts';
@@ -44,7 +45,7 @@ export async function untilIdle(parts: ActivityParts, timeoutMs: number): Promis
   const { clock, timers } = nodePlatform;
   const deadlineMs = clock.monotonicMs() + timeoutMs;
   let last: { readonly states: string; readonly isIdle: boolean } | undefined;
-  for (let pauseMs = PAUSE_MS_MIN; ;) {
+  for (let repeats = 0; ;) {
     const observations = await observe(parts);
     const states = observations.map(({ state }) => state).join('\n');
     const busy = observations.filter(({ isBusy }) => isBusy).map(({ state }) => state);
@@ -56,8 +57,8 @@ export async function untilIdle(parts: ActivityParts, timeoutMs: number): Promis
       throw new LogError('TIMEOUT', `The test broker is not idle after ${timeoutMs} ms: ${what}.`);
     }
     last = { states, isIdle };
-    pauseMs = isSame ? Math.min(2 * pauseMs, PAUSE_MS_MAX) : PAUSE_MS_MIN;
-    await sleep(timers, pauseMs);
+    repeats = isSame ? repeats + 1 : 0;
+    await sleep(timers, backoffMs(PAUSE_MS_MIN, PAUSE_MS_MAX, repeats));
   }
 }
 

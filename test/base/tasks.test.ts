@@ -2,7 +2,7 @@
 import { getEventListeners } from 'node:events';
 import { expect, test, vi } from 'vitest';
 import { Background, onLogError } from '../../src/base/background.ts';
-import { Backoff } from '../../src/base/backoff.ts';
+import { Backoff, backoffMs } from '../../src/base/backoff.ts';
 import { SerialQueue } from '../../src/base/serial-queue.ts';
 import { sleep } from '../../src/base/sleep.ts';
 import { LogError } from '../../src/protocol/index.ts';
@@ -24,6 +24,11 @@ test('Backoff doubles up to its maximum, and starts again after reset()', () => 
   expect(Array.from({ length: 5 }, () => backoff.next())).toEqual([100, 200, 400, 500, 500]);
   backoff.reset();
   expect([backoff.next(), backoff.next()]).toEqual([100, 200]);
+});
+
+test('backoffMs() stays within its bounds after any number of retries', () => {
+  expect([0, 1, 3, 5_000].map((retry) => backoffMs(100, 500, retry))).toEqual([100, 200, 500, 500]);
+  expect(backoffMs(0, 500, 5_000)).toBe(0);
 });
 
 test('Background skips tasks while one runs, and logs a LogError', async () => {

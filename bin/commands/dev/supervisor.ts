@@ -8,6 +8,7 @@
  *   starting --ready--> running --exit--> waiting --delay--> starting
  *   any --stop()--> stopping --exit--> stopped
  */
+import { backoffMs } from '../../../src/base/backoff.ts';
 
 export interface ChildExit {
   /** The exit code; undefined if a signal ended the process. */
@@ -153,7 +154,7 @@ export class Supervisor {
       return;
     }
     if (this.#env.monotonicMs() - node.startedMs >= STABLE_AFTER_MS) node.crashes = 0;
-    const delayMs = Math.min(RESTART_DELAY_MS_MIN * 2 ** node.crashes, RESTART_DELAY_MS_MAX);
+    const delayMs = backoffMs(RESTART_DELAY_MS_MIN, RESTART_DELAY_MS_MAX, node.crashes);
     node.crashes++;
     this.#env.log(`${node.id} (pid ${pid}) ${describeExit(exit)}; restarting it in ${delayMs} ms`);
     node.restart = this.#env.after(delayMs, () => this.#startNode(node));

@@ -1,8 +1,10 @@
 /** Takes all readings and measurements for the checks, which have no side effects themselves. */
+
 import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, realpath, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import { readOpenFilesLimit } from '../../../src/server/index.ts';
 import { type File, inspectJournal, isStorageError, NodeDisk } from '../../../storage/index.ts';
@@ -150,7 +152,7 @@ async function watchClocks(durationMs: number): Promise<Pick<Readings, 'clock' |
   const begunMs = performance.now();
   while (performance.now() - begunMs < durationMs) {
     samples.push({ wallMs: Date.now(), monotonicMs: performance.now() });
-    await new Promise((resolve) => setTimeout(resolve, CLOCK_EVERY_MS));
+    await sleep(CLOCK_EVERY_MS);
   }
   loop.disable();
   samples.push({ wallMs: Date.now(), monotonicMs: performance.now() });

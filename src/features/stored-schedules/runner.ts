@@ -2,7 +2,9 @@
  * Runs the stored schedules while this node leads their table. A schedule is looked at only when it is due, when it is
  * changed, and once after the catalog has changed or the clock has gone back.
  */
+
 import { Background, onLogError } from '../../base/background.ts';
+import { backoffMs } from '../../base/backoff.ts';
 import { type Chunked, runInChunks } from '../../base/chunks.ts';
 import { largestOf, reportLimit, usedFraction } from '../../base/shares.ts';
 import type { Context } from '../../broker/feature.ts';
@@ -31,7 +33,7 @@ export class Runner {
   readonly #passes: Background;
   readonly #warnings: HourlyWarnings;
   /** The last back-off of each schedule whose attempts have failed since its last run. */
-  readonly #backoffMs = new Map<string, number>();
+  readonly #retries = new Map<string, number>();
   #seen: { readonly catalog: Catalog; readonly version: number; readonly access: AccessState } | undefined;
   #reportedBytes: number | undefined;
   #nextPassMs = 0;
@@ -75,7 +77,7 @@ export class Runner {
 
   /** To be called after an operation has written or deleted a row. It ends the back-off. */
   changed(name: string): void {
-    this.#backoffMs.delete(name);
+    this.#retries.delete(name);
     this.#plan(name, { kind: 'continue' });
   }
 
@@ -90,7 +92,7 @@ export class Runner {
   *#pass(isAccessNew: boolean): Chunked<void> {
     let count = 0;
     for (const row of this.#rows.table.rows.values()) {
-      const mustWait = this.#backoffMs.has(row.name) && !isAccessNew && !this.#rows.isOrphaned(row);
+      const mustWait = this.#retries.has(row.name) && !isAccessNew && !this.#rows.isOrphaned(row);
       if (!mustWait) this.#agenda.wakeAt(row.name, this.#runs.wakeMsOf(row));
       this.#warnIfAhead(row);
       if (++count % ROWS_PER_CHUNK === 0) yield;
@@ -107,7 +109,7 @@ export class Runner {
     const row = this.#rows.table.rows.get(name);
     if (row === undefined || this.#isEnded) return;
     const failed = (error: LogError): Outcome => {
-      if (error.code !== 'NOT_LEADER' && !this.#backoffMs.has(name)) {
+      if (error.code !== 'NOT_LEADER' && !this.#retries.has(name)) {
         this.#context.env.logger.warn({ schedule: name, err: error }, 'a stored schedule cannot advance; retrying');
       }
       return { kind: 'failed', nextRunMs: Number.POSITIVE_INFINITY };
@@ -119,18 +121,19 @@ export class Runner {
     const row = this.#rows.table.rows.get(name);
     const nowMs = this.#context.env.clock.nowMs();
     if (row === undefined) {
-      this.#backoffMs.delete(name);
+      this.#retries.delete(name);
       this.#agenda.forget(name);
     } else if (outcome.kind === 'continue') {
       const wakeMs = outcome.wakeMs ?? this.#runs.wakeMsOf(row);
       // The fence between two attempts must not reset their back-off.
-      if (wakeMs > nowMs || row.progress.state.failure === undefined) this.#backoffMs.delete(name);
+      if (wakeMs > nowMs || row.progress.state.failure === undefined) this.#retries.delete(name);
       this.#agenda.wakeAt(name, wakeMs);
     } else {
-      const backoffMs = Math.min(2 * (this.#backoffMs.get(name) ?? RETRY_MS_MIN / 2), RETRY_MS_MAX);
-      this.#backoffMs.set(name, backoffMs);
+      const retries = this.#retries.get(name) ?? 0;
+      this.#retries.set(name, retries + 1);
+      const delayMs = backoffMs(RETRY_MS_MIN, RETRY_MS_MAX, retries);
       const { kind, nextRunMs } = outcome;
-      this.#agenda.wakeAt(name, kind === 'refused' ? nextRunMs : Math.min(nextRunMs, nowMs + backoffMs));
+      this.#agenda.wakeAt(name, kind === 'refused' ? nextRunMs : Math.min(nextRunMs, nowMs + delayMs));
     }
   }
 

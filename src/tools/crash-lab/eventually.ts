@@ -1,4 +1,5 @@
 /** Waits for conditions and promises with a timeout. The error names the condition and the last value. */
+import { setTimeout as sleep } from 'node:timers/promises';
 
 export interface EventuallyOptions {
   /** The condition, for the error message. */
@@ -23,7 +24,7 @@ export async function eventually<T>(
     } catch (error) {
       last = error;
     }
-    await new Promise((resolve) => setTimeout(resolve, pollMs));
+    await sleep(pollMs);
   } while (performance.now() < deadline);
   throw new Error(`timeout after ${timeoutMs} ms waiting for ${what}; last result: ${last}`, { cause: last });
 }

@@ -3,6 +3,7 @@
  * whose outcome is unknown. The general history check does not support compacted topics, because their offsets have
  * gaps.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect, LogError } from '../../client/index.ts';
 import type { NodeProcess } from './node-process.ts';
 
@@ -72,7 +73,7 @@ export class KeysLoad {
         if (outcome === 'unknown') expected.unknown.add(version);
       }
       if (outcome === 'acked') this.ackedBatches++;
-      await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+      await sleep(PAUSE_MS);
     }
   }
 }

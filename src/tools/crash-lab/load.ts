@@ -6,6 +6,7 @@
  * A value consists of the name of its record and filler that is derived from the name, so that damaged values are
  * detected.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect, LogError, type Subscription } from '../../client/index.ts';
 import { eventually, within } from './eventually.ts';
 import { type Outcome, Recorder, type Sighting } from './history/index.ts';
@@ -85,7 +86,7 @@ export class Load {
   /** Waits until the subscriber has received all records below `tail`, then stops all readers. */
   async stopReading(tail: number, timeoutMs: number): Promise<void> {
     const deadline = performance.now() + timeoutMs;
-    while (this.delivered < tail && performance.now() < deadline) await pause();
+    while (this.delivered < tail && performance.now() < deadline) await sleep(PAUSE_MS);
     if (this.delivered >= tail) this.history.note({ kind: 'drained', client: 's1', partition: this.#partition });
     this.#isReading = false;
     await this.#subscription?.close();
@@ -137,7 +138,7 @@ export class Load {
   }
 
   async #pace(): Promise<void> {
-    if (this.#isSlow) await pause();
+    if (this.#isSlow) await sleep(PAUSE_MS);
   }
 
   /** Uses one producer until its first failure, then a new one. */
@@ -165,7 +166,7 @@ export class Load {
       }
       await Promise.all(inFlight);
       await producer.close().catch(() => undefined);
-      if (this.#isWriting) await pause();
+      if (this.#isWriting) await sleep(PAUSE_MS);
     }
   }
 
@@ -176,7 +177,7 @@ export class Load {
       const values = Array.from({ length: batchRecords }, (_, at) => `${name}-${call}-${at}`);
       const op = this.history.begin({ kind: 'append', client: name, partition: this.#partition, values });
       // Batches add many records. The load on the nodes comes from single records.
-      await pause();
+      await sleep(PAUSE_MS);
       await topic.appendBatch(values.map((value) => ({ value: encode(value) }))).then(
         ({ offset }) => this.#acked(op, offset, values.length),
         (error: unknown) => this.#failed(op, error),
@@ -191,7 +192,7 @@ export class Load {
       const code = await this.#postOne(random.pick(nodes), name, `${name}-${call}`);
       if (code === undefined) continue;
       this.failures.set(code, (this.failures.get(code) ?? 0) + 1);
-      await pause();
+      await sleep(PAUSE_MS);
     }
   }
 
@@ -222,7 +223,7 @@ export class Load {
       } catch (error) {
         if (!LogError.is(error)) throw error;
         this.failures.set(error.code, (this.failures.get(error.code) ?? 0) + 1);
-        await pause();
+        await sleep(PAUSE_MS);
       }
     }
   }
@@ -244,7 +245,7 @@ export class Load {
       } catch {
         this.history.end(op, { kind: 'failed', outcome: 'none' });
       }
-      await pause();
+      await sleep(PAUSE_MS);
     }
   }
 
@@ -260,7 +261,7 @@ export class Load {
         if (!LogError.is(error)) throw error;
         this.history.end(op, { kind: 'failed', outcome: error.outcome, code: error.code });
       }
-      await pause();
+      await sleep(PAUSE_MS);
     }
   }
 }
@@ -330,8 +331,4 @@ function fillerOf(name: string): string {
   let hash = 0;
   for (let at = 0; at < name.length; at++) hash = (Math.imul(hash, 31) + name.charCodeAt(at)) >>> 0;
   return FILLER.slice(hash % 36, (hash % 36) + (hash % FILLER_BYTES_MAX));
-}
-
-function pause(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
 }
