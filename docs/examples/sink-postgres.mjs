@@ -5,12 +5,10 @@
 import { connect, json, postgres } from 'logdrive/client';
 import pg from 'pg';
 
-const INSERT = `
-  INSERT INTO sales (order_id, total)
-  SELECT id, total FROM json_to_recordset($1) AS sale (id bigint, total numeric)`;
+const INSERT = 'INSERT INTO sales (order_id, total) SELECT * FROM unnest($1::bigint[], $2::numeric[])';
 
-// PGHOST, PGUSER, PGDATABASE and so on name the database. Without time limits, `pg` waits forever for a silent server.
-const pool = new pg.Pool({ connectionTimeoutMillis: 10_000, query_timeout: 20_000 });
+// PGHOST, PGUSER, PGDATABASE and so on name the database. Without a time limit, `pg` waits forever for a silent server.
+const pool = new pg.Pool({ connectionTimeoutMillis: 10_000 });
 pool.on('error', (error) => console.warn(`An idle database connection broke: ${error.message}`));
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
@@ -18,7 +16,7 @@ for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => client.dr
 
 async function store(records, db) {
   const orders = records.filter(({ marker }) => marker === undefined).map(({ value }) => value);
-  await db.query(INSERT, [JSON.stringify(orders)]);
+  await db.query(INSERT, [orders.map(({ id }) => id), orders.map(({ total }) => total)]);
   console.log(`partition ${records[0].partition}: storing ${orders.length} orders`);
 }
 

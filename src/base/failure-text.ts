@@ -1,5 +1,5 @@
 /** Describes why a consumer does not advance in a partition, for the overview, the command line and the console. */
-import type { GroupPartitionInfo, GrowthWait, PartitionFailure } from '../protocol/index.ts';
+import { type GroupPartitionInfo, type GrowthWait, type PartitionFailure, PROJECTION_NOTE } from '../protocol/index.ts';
 import { escapeControls } from './control-characters.ts';
 import { shellWord } from './format.ts';
 
@@ -27,9 +27,15 @@ export function adviceOnFailure({ records, message, isStalled, isFatal }: Partit
   ];
 }
 
+/** Whether a projection has saved the position, so that moving it has no effect. */
+export function isOfProjection({ note }: Pick<GroupPartitionInfo, 'note'>): boolean {
+  return note === PROJECTION_NOTE;
+}
+
 /** The command that skips a failing batch. A batch of several records has none, because it would skip good ones too. */
-export function skipCommandOf(group: string, { topic, partition, failure }: GroupPartitionInfo): string | undefined {
-  if (failure?.records?.count !== 1 || failure.isStalled === true) return undefined;
+export function skipCommandOf(group: string, row: GroupPartitionInfo): string | undefined {
+  const { topic, partition, failure } = row;
+  if (failure?.records?.count !== 1 || failure.isStalled === true || isOfProjection(row)) return undefined;
   const to = failure.records.lastOffset + 1;
   return `logdrive group reset ${shellWord(group)} -t ${topic} -p ${partition} --to ${to}`;
 }

@@ -4,6 +4,7 @@
  * Invariant: a position moves only to where its preview said, and only if it is still the one that the preview read.
  */
 import type { JSX } from 'preact';
+import { isOfProjection } from '../base/failure-text.ts';
 import type { Client, GroupInfo, PositionMove } from '../client/browser.ts';
 import { Action, type Entered, type Plan } from './action.tsx';
 import { count, counted, zonedTime } from './format.ts';
@@ -18,9 +19,8 @@ export type Failure = NonNullable<GroupPartition['failure']>;
 
 const ALL = 'all';
 
-/** The cluster cannot tell which consumers ignore the positions that it stores. */
-const OWN_POSITIONS =
-  'This has no effect on a projection, or on a consumer that keeps its positions in its own database.';
+/** The cluster cannot tell which other consumers than projections ignore the positions that it stores. */
+const OWN_POSITIONS = 'This has no effect on a consumer that keeps its positions in its own database.';
 
 interface SkipProps {
   readonly client: Client;
@@ -42,6 +42,10 @@ async function planSkip({ client, group, topic, partition, ...seen }: SkipProps,
   if (row?.next == null) {
     const remedy = 'If its consumers keep their own positions, make their handler ignore the record.';
     return refused(`The group has no saved position in partition ${partition}. ${remedy}`);
+  }
+  if (isOfProjection(row)) {
+    const remedy = 'Make its handler ignore the record. If the record cannot be decoded, set onUndecodable.';
+    return refused(`The group is a projection, which reads from the cursors in its database. ${remedy}`);
   }
   const { next, owner, failure = seen.failure } = row;
   if (failure !== undefined && next > (failure.records?.badOffset ?? failure.records?.lastOffset ?? failure.offset))

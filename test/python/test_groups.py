@@ -208,6 +208,14 @@ def test_a_stopped_group_is_reset_to_a_place_in_its_only_topic(client):
     assert client.reset_group(f"{topic}-new", "latest", topic=topic, create=True)["partitions"][0]["from"] is None
 
 
+def test_the_reset_of_a_projection_is_refused(client):
+    topic = create_topic(client)
+    position = {"topic": topic, "partition": 0, "next": 0, "note": "logdrive:projection"}
+    client.request("PUT", f"/v1/groups/{topic}/positions", {"positions": [position]})
+    with fails_with("WRONG_KIND"):
+        client.reset_group(topic, "latest")
+
+
 def test_a_reset_to_an_offset_needs_its_partition(client):
     topic = create_topic(client, partitions=2)
     with fails_with("INVALID"):

@@ -11,6 +11,8 @@ export interface ModelTransaction<Row> {
   readonly writes: { readonly sql: string; readonly result: string }[];
   /** The number of failovers before the transaction began. */
   readonly epoch: number;
+  /** Set by a handler that has caught an error. As in PostgreSQL, statements then fail, and COMMIT rolls back. */
+  isAborted?: boolean;
 }
 
 export interface ModelConnection<Row> {
@@ -29,12 +31,30 @@ export class ModelDatabase<Row> {
     return this.#committed.flatMap(({ rows }) => rows);
   }
 
+  get commits(): number {
+    return this.#committed.length;
+  }
+
+  /** The number of commits after the one that stored the first cursor. */
+  get commitsSinceStart(): number {
+    const first = this.#committed.findIndex(({ writes }) => writes.some(({ sql }) => sql.startsWith('INSERT')));
+    return first < 0 ? 0 : this.commits - first - 1;
+  }
+
+  /** Commits what a schema tool does to a table that it does not know. */
+  dropCursors(): void {
+    const sql = 'DROP TABLE logdrive_cursors';
+    this.#db.exec(sql);
+    this.#committed.push({ rows: [], writes: [{ sql, result: '[]' }], epoch: this.#epoch });
+  }
+
   connect({ step, onCommit }: ModelConnection<Row>): ProjectionDatabase<ModelTransaction<Row>> {
     return {
       transaction: async (work) => {
-        const transaction = { rows: [], writes: [], epoch: this.#epoch };
+        const transaction: ModelTransaction<Row> = { rows: [], writes: [], epoch: this.#epoch };
         const result = await work(transaction);
         await step('commit');
+        if (transaction.isAborted === true) return result;
         this.#replay(transaction, () => this.#db.exec('COMMIT'));
         if (transaction.writes.length > 0) this.#committed.push(transaction);
         onCommit(transaction.rows);
@@ -43,6 +63,7 @@ export class ModelDatabase<Row> {
       },
       query: async (transaction, sql) => {
         await step('query');
+        if (transaction.isAborted === true) throw new Error('the transaction is aborted');
         const rows = this.#replay(transaction, () => this.#db.prepare(sql).all());
         if (!sql.startsWith('SELECT')) transaction.writes.push({ sql, result: JSON.stringify(rows) });
         return rows;
@@ -56,7 +77,8 @@ export class ModelDatabase<Row> {
     this.#committed = this.#committed.slice(0, Math.max(0, this.#committed.length - lostCommits));
     this.#db.close();
     this.#db = new DatabaseSync(':memory:');
-    for (const { writes } of this.#committed) for (const { sql } of writes) this.#db.exec(sql);
+    const statements = this.#committed.flatMap(({ writes }) => writes.map(({ sql }) => sql));
+    this.#db.exec(['BEGIN', ...statements, 'COMMIT'].join(';'));
   }
 
   /** Calls `last` after the transaction's writes, and rolls them back unless it commits. */

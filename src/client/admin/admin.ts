@@ -1362,7 +1362,7 @@ export class ClientAdmin implements Admin {
   }
 
   whenHandled(group: string, target: HandledTarget, options: WhenHandledOptions = {}): Promise<void> {
-    return whenHandled(this.#requests, this.#platform.clock, group, target, options);
+    return whenHandled(this.#requests, this.#platform, group, target, options);
   }
 
   async deleteGroup(group: string, options?: AdminCallOptions): Promise<void> {

@@ -3,6 +3,7 @@
  * and only while no consumer of the group reads the partition. All positions move in one step.
  */
 
+import { isOfProjection } from '../../base/failure-text.ts';
 import {
   FIELD_CHECKS,
   type GroupInfo,
@@ -90,6 +91,7 @@ export async function resetGroup(parts: ResetParts, name: string, options: Reset
     const what = `An offset belongs to one partition, and topic "${topic}" has ${wanted.length}.`;
     throw new LogError('INVALID', `${what} Name the partition whose position moves.`, { details: { topic } });
   }
+  expectNoProjection(group, topic);
   expectUnread(group, topic, wanted);
   const missing: MissingPartition[] = [];
   // The partitions are read concurrently, because each one without a leader costs a request timeout.
@@ -127,6 +129,13 @@ function onlyTopicOf({ group, partitions }: GroupInfo): string {
   if (topics.length === 1) return topics[0]!;
   const has = topics.length === 0 ? 'no positions' : `positions in the topics ${topics.join(', ')}`;
   throw new LogError('INVALID', `Group "${group}" has ${has}. Name the topic whose positions move.`);
+}
+
+function expectNoProjection({ group, partitions }: GroupInfo, topic: string): void {
+  if (!partitions.some((row) => row.topic === topic && isOfProjection(row))) return;
+  const what = `Group "${group}" is a projection, which reads from the cursors in its database.`;
+  const remedy = 'To skip a record, make its handler ignore that record. To replay, rebuild it with a new group.';
+  throw new LogError('WRONG_KIND', `${what} ${remedy}`, { details: { group, topic } });
 }
 
 /** The node refuses this too, but a dry run does not get that far. */

@@ -1,6 +1,8 @@
 /** Serves admin.whenHandled() with long polls, and says where the group is when the time is up. */
-import type { Clock } from '../../base/env.ts';
+import type { Env } from '../../base/env.ts';
+import { wait } from '../../base/waits.ts';
 import { type Handled, LogError, parseReadToken, WAIT_MS_MAX } from '../../protocol/index.ts';
+import { abortedError } from '../connection/operation.ts';
 import { checkOptions, integer } from '../connection/options.ts';
 import type { Requests } from '../connection/requests.ts';
 
@@ -13,6 +15,22 @@ export interface WhenHandledOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** A projection that a client runs. Its group may have positions from another database. */
+export interface LocalProjection {
+  readonly group: string;
+  /** Resolves when the database has what the positions claim. Undefined if that is known already. */
+  confirm(): Promise<void> | undefined;
+}
+
+const LOCAL_PROJECTIONS = new WeakMap<Requests, Set<LocalProjection>>();
+
+/** @returns a function that removes the projection. */
+export function addLocalProjection(requests: Requests, projection: LocalProjection): () => void {
+  const projections = LOCAL_PROJECTIONS.get(requests) ?? new Set();
+  LOCAL_PROJECTIONS.set(requests, projections.add(projection));
+  return () => projections.delete(projection);
+}
+
 const TIMEOUT_MS_DEFAULT = 10_000;
 export const HANDLED_TIMEOUT_MS_MAX: number = 7 * 86_400_000;
 /** The time beyond its wait in which a node must answer. */
@@ -21,7 +39,7 @@ const ANSWER_MS = 2_000;
 /** @throws LogError TIMEOUT, STALE_TOKEN */
 export async function whenHandled(
   requests: Requests,
-  clock: Clock,
+  { clock, timers }: Pick<Env, 'clock' | 'timers'>,
   group: string,
   target: HandledTarget,
   options: WhenHandledOptions,
@@ -30,6 +48,17 @@ export async function whenHandled(
   const { timeoutMs = TIMEOUT_MS_DEFAULT, signal } = options;
   const endMs = clock.monotonicMs() + integer('timeoutMs', timeoutMs, 0, HANDLED_TIMEOUT_MS_MAX);
   const fields = { group, ...fieldsOf(target) };
+  const local = [...(LOCAL_PROJECTIONS.get(requests) ?? [])].filter((projection) => projection.group === group);
+  const unconfirmed = local.flatMap((projection) => projection.confirm() ?? []);
+  if (unconfirmed.length > 0) {
+    const confirmed = Promise.all(unconfirmed);
+    let isSettled = false;
+    const settled = Promise.allSettled([confirmed]).then(() => (isSettled = true));
+    await wait(timers, Math.max(timeoutMs, ANSWER_MS), (wake) => void settled.then(wake), signal);
+    if (signal?.aborted === true) throw abortedError(signal, 'none');
+    if (!isSettled) throw notConfirmed(group, timeoutMs);
+    await confirmed;
+  }
   for (;;) {
     const leftMs = Math.max(0, Math.ceil(endMs - clock.monotonicMs()));
     const waitMs = Math.min(leftMs, WAIT_MS_MAX);
@@ -47,6 +76,12 @@ function fieldsOf(target: HandledTarget): { readonly token: string } | { readonl
   }
   parseReadToken(target);
   return { token: target! };
+}
+
+function notConfirmed(group: string, timeoutMs: number): LogError {
+  const what = `The database of projection "${group}" has not reached the group's positions within ${timeoutMs} ms.`;
+  const why = 'It is down, or it is behind and its projection has not begun: see `logdrive group info`.';
+  return new LogError('TIMEOUT', `${what} ${why}`, { details: { group }, outcome: 'none' });
 }
 
 function timedOut(group: string, behind: NonNullable<Handled['behind']>, timeoutMs: number): LogError {

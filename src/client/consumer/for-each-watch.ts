@@ -40,6 +40,10 @@ export class ForEachWatch {
     this.#watched(array);
   }
 
+  get hasStarted(): boolean {
+    return this.#started.length > 0;
+  }
+
   /** Waits for the callbacks, including those that start meanwhile. @throws the first error of a callback. */
   async completion(): Promise<void> {
     while (this.#started.length > 0) await Promise.all(this.#started.splice(0));

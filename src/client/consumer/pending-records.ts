@@ -89,8 +89,8 @@ export class PendingRecords<V, K> implements Taken {
    */
   peek(): RecordBatch<V, K> | Promise<RecordBatch<V, K>> {
     const { topic, codec } = this.#decoding;
-    const sizeMax = this.#size?.keepsAppends === true ? undefined : this.#size?.maxRecords;
-    const count = Math.min(sizeMax ?? this.#count, this.recordsMax);
+    const { keepsAppends = false, maxRecords = this.#count } = this.#size ?? {};
+    const count = keepsAppends ? this.#countOfAppends() : Math.min(maxRecords, this.recordsMax);
     const sources = this.#records.slice(this.#at, this.#at + count);
     let index = 0;
     const records = sources.map((source) => {
@@ -103,6 +103,15 @@ export class PendingRecords<V, K> implements Taken {
     });
     if (records.some(isPromise)) return this.#settle(sources, records);
     return this.#batchOf(sources.length, records as readonly LogRecord<V, K>[]);
+  }
+
+  /** The number of records in the whole appends that fit into `recordsMax`, or else in the first append. */
+  #countOfAppends(): number {
+    if (this.#count <= this.recordsMax) return this.#count;
+    const appendAt = (index: number): ReceivedBatch =>
+      this.#batches.find(({ nextOffset }) => this.#records[this.#at + index]!.offset < nextOffset)!;
+    const end = Math.max(appendAt(0).nextOffset, appendAt(this.recordsMax).fromOffset);
+    return this.#records.findLastIndex(({ offset }) => offset < end) + 1 - this.#at;
   }
 
   async #settle(

@@ -71,6 +71,8 @@ export interface PositionSaverParts {
   readonly topic: string;
   /** The interval between saves, or false to save only on demand. */
   readonly saveMs: number | false;
+  /** The note of every position. */
+  readonly note: string | undefined;
   partitions(): readonly Savable[];
   /** Called when the partition belongs to another consumer. */
   onFenced(partition: number): void;
@@ -233,9 +235,9 @@ export class PositionSaver {
       // A record that was delivered again is handled again.
       if (next <= (saved ?? -1) && !mayMoveBack) return [];
       const isBack = mayMoveBack && next < of.savedMax;
-      const { topic } = this.#parts;
+      const { topic, note } = this.#parts;
       const term = next === handled ? of.term : undefined;
-      const update = { topic, partition, next, term, grant, ...(isBack && { ifWas: saved ?? null }) };
+      const update = { topic, partition, next, term, note, grant, ...(isBack && { ifWas: saved ?? null }) };
       return [{ of, update, seeks: (choice ?? moves).seeks }];
     });
   }

@@ -1,7 +1,8 @@
 /**
  * A consumer whose cursors commit with its rows, in the application's database.
  *
- * Invariant: in every state of the database, the rows reflect exactly the records below its cursors.
+ * Invariant: in every state of the database, the rows reflect exactly the records below its cursors, or a cursor is
+ * marked as open and no projection continues.
  *
  *   1. A partition is read from its stored cursor, which the node checks against its log.
  *   2. A transaction moves the cursor only from the value that this reader has last loaded or committed. Otherwise it
@@ -9,9 +10,13 @@
  *      the partition without noticing, and a database that went back.
  *   3. In an added partition, it also requires that the stored cursors have passed the growth. The group's own wait
  *      does not know of a database that went back.
- *   4. A periodic check compares the cursors of idle partitions, and moves them past offsets without records.
+ *   4. The move has two halves: the cursor is marked as open before the handler, and gets its new value after it. So
+ *      a handler that commits early stores the mark with its rows, whatever is killed next. If the handler has rolled
+ *      back, or has caught an error that aborted the transaction, the second half fails. Step 1 stops at a mark.
+ *   5. A periodic check compares the cursors of idle partitions, and moves them past offsets without records.
  *
- * The positions of the group only follow. They show the lag, and answer whenHandled().
+ * cursor-table.ts covers cursors that are gone. The positions of the group only follow. They show the lag, and answer
+ * whenHandled(), in this client only after they were found not to be ahead of the database.
  */
 
 import { asError } from '../../base/error-info.ts';
@@ -19,6 +24,8 @@ import { sleep } from '../../base/sleep.ts';
 import { keepsLiveRecords } from '../../protocol/fold-start.ts';
 import {
   formatCursor,
+  type GroupPartitionInfo,
+  kindOf,
   LogError,
   parseCursor,
   SESSION_MS_MAX,
@@ -26,22 +33,24 @@ import {
   shown,
   type TopicInfo,
 } from '../../protocol/index.ts';
-import { HANDLED_TIMEOUT_MS_MAX, whenHandled } from '../admin/when-handled.ts';
+import { addLocalProjection, HANDLED_TIMEOUT_MS_MAX, whenHandled } from '../admin/when-handled.ts';
+import { finishedWork } from '../callbacks/returned-work.ts';
 import { Backoff } from '../connection/backoff.ts';
 import { closedError } from '../connection/operation.ts';
 import { checkOptions, integer } from '../connection/options.ts';
 import type { Cursor, StartAt } from '../connection/start-at.ts';
 import { describeFailure, runSettings } from '../consumer/batch-runner.ts';
-import { finishedWith } from '../consumer/for-each-watch.ts';
+import { ForEachWatch } from '../consumer/for-each-watch.ts';
 import { ConsumerSubscription } from '../consumer/group-subscription.ts';
 import type { OwnedPartition } from '../consumer/owned-partition.ts';
 import type { RunningBatch } from '../consumer/subscription.ts';
 import type { SubscriptionHost } from '../consumer/topic-subscription.ts';
 import type { Decoder } from '../records/codec.ts';
 import { isDeletion } from '../records/decode.ts';
+import { isPromise } from '../records/schema.ts';
 import type { DrainOptions } from '../waiting/ending.ts';
 import { CursorTable, type StoredCursors } from './cursor-table.ts';
-import { type ProjectionDatabase, withTimeLimit } from './databases.ts';
+import { fatalError, isFatal } from './fatal-error.ts';
 import {
   PROJECTION_OPTIONS,
   type ProjectedRecord,
@@ -49,6 +58,7 @@ import {
   type ProjectionHandler,
   type ProjectionOptions,
 } from './projection.ts';
+import { awaited, Transactions, type Work } from './transactions.ts';
 
 /** What a reader knows of its row since its last seek. A batch from before that seek has an earlier object. */
 interface Place {
@@ -58,11 +68,30 @@ interface Place {
   moves: number;
 }
 
+/** The work of one transaction. */
+interface Move<V, K> {
+  readonly partition: number;
+  readonly from: string;
+  readonly to: Cursor;
+  readonly records: readonly ProjectedRecord<V, K>[];
+  /** The offsets that the earlier partitions must have passed. */
+  readonly tails: readonly number[];
+}
+
 /** The interval of the periodic check. */
 export const CHECK_MS = 5_000;
 const TIMEOUT_MS_DEFAULT = 30_000;
 const TIMEOUT_MS_MAX = 86_400_000;
 const RETRY = { minDelayMs: 250, maxDelayMs: CHECK_MS, factor: 2 } as const;
+const CONFIRM_POLL_MS = 250;
+/** The prefix of a cursor while its handler runs. */
+const OPEN = 'open:';
+/** Halved batches double again when one takes less than this share of its time limit. */
+const REGROWTH_SHARE = 1 / 3;
+const REBUILD = 'Rebuild it with a new group and new tables';
+const MUST_BE_SYNCHRONOUS =
+  'With sqlite(), the handler and setup of a projection must be synchronous, because other code cannot write while ' +
+  'they wait. Remove async and await, and look up other data before you append a record.';
 
 export class ClientProjection<V, K, T> implements Projection {
   readonly done: Promise<void>;
@@ -70,12 +99,14 @@ export class ClientProjection<V, K, T> implements Projection {
   readonly #topic: string;
   readonly #options: ProjectionOptions<T>;
   readonly #handler: ProjectionHandler<V, K, T>;
-  readonly #database: ProjectionDatabase<T>;
+  readonly #transactions: Transactions<T>;
   readonly #table: CursorTable<T>;
   readonly #consumer: ConsumerSubscription<V, K>;
   readonly #places = new WeakMap<OwnedPartition, Place>();
   /** Aborts with the reason for which the projection has ended. */
   readonly #ended = new AbortController();
+  #isConfirmed = false;
+  #confirming: Promise<void> | undefined;
 
   /** @throws LogError INVALID */
   constructor(
@@ -92,7 +123,7 @@ export class ClientProjection<V, K, T> implements Projection {
     // The transaction of a frozen process must end with its session, because its locks stop the next owner.
     const defaultMs = Math.min(TIMEOUT_MS_DEFAULT, sessionMs ?? TIMEOUT_MS_DEFAULT);
     const limitMs = integer('timeoutMs', timeoutMs ?? defaultMs, 1, TIMEOUT_MS_MAX);
-    this.#database = withTimeLimit(database, host.platform.timers, limitMs);
+    this.#transactions = new Transactions(database, host.platform.timers, limitMs);
     this.#host = host;
     this.#topic = topic;
     this.#options = options;
@@ -106,7 +137,21 @@ export class ClientProjection<V, K, T> implements Projection {
       ...(onUndecodable !== undefined && { onUndecodable }),
     };
     this.#consumer = new ConsumerSubscription(host, topic, codec, reading, 'projection');
-    this.#table = new CursorTable(this.#database, group, topic, setup);
+    this.#table = new CursorTable({
+      transactions: this.#transactions,
+      group,
+      topic,
+      setup: setup && ((transaction) => this.#finished(setup(transaction))),
+      hasPositions: async () => (await this.#positions()).length > 0,
+    });
+    const removeLocal = addLocalProjection(host.requests, {
+      group,
+      confirm: () => {
+        if (this.#isConfirmed) return undefined;
+        this.#confirming ??= this.#confirm();
+        return this.#confirming;
+      },
+    });
     const checking = this.#checkPeriodically();
     this.done = this.#consumer
       .run((batch) => this.#handle(batch), batches)
@@ -117,6 +162,7 @@ export class ClientProjection<V, K, T> implements Projection {
           throw this.#ended.signal.reason;
         },
       )
+      .finally(removeLocal)
       // The application closes its database next.
       .finally(() => checking);
   }
@@ -129,7 +175,7 @@ export class ClientProjection<V, K, T> implements Projection {
     try {
       // The group may have old positions. A node checks this process's own cursors first.
       await this.#consumer.caughtUp();
-      await whenHandled(requests, platform.clock, group, { topic }, { timeoutMs: HANDLED_TIMEOUT_MS_MAX, signal });
+      await whenHandled(requests, platform, group, { topic }, { timeoutMs: HANDLED_TIMEOUT_MS_MAX, signal });
     } catch (error) {
       throw signal.aborted ? signal.reason : explained(error, group, topic);
     }
@@ -141,6 +187,29 @@ export class ClientProjection<V, K, T> implements Projection {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.drain();
+  }
+
+  /** The positions of the group in all its topics. A group without any cannot be ahead of the database. */
+  async #positions(): Promise<readonly GroupPartitionInfo[]> {
+    const { partitions } = await this.#host.requests.run('describeGroup', { group: this.#options.group });
+    const positions = partitions.filter(({ next }) => next !== undefined);
+    this.#isConfirmed ||= positions.length === 0;
+    return positions;
+  }
+
+  /** Waits until the group is not ahead of the database, which may be new. @throws the error of `done`. */
+  async #confirm(): Promise<void> {
+    const isCovered = async (): Promise<boolean> => {
+      const positions = (await this.#positions()).filter(({ topic }) => topic === this.#topic);
+      const stored = await this.#table.peek();
+      return stored.size > 0 && positions.every(({ partition, next }) => next! <= offsetIn(stored, partition));
+    };
+    while (!this.#isConfirmed) {
+      if (this.#consumer.ending.aborted) return await this.done;
+      // The table may not exist yet. Loading the cursors reports the failures that last.
+      if (await isCovered().catch(() => false)) this.#isConfirmed = true;
+      else await sleep(this.#host.platform.timers, CONFIRM_POLL_MS, this.#consumer.ending);
+    }
   }
 
   /** Holds new partitions back until their cursors are loaded, however long the database is down. */
@@ -164,12 +233,17 @@ export class ClientProjection<V, K, T> implements Projection {
   async #handle({ partition, records, cursor }: RunningBatch<V, K>): Promise<void> {
     const owned = this.#consumer.ownedOf(partition)!;
     const projected = records.filter(({ key, marker }) => marker === undefined || isDeletion(marker, key));
-    if (await this.#commit(owned, cursor, projected as readonly ProjectedRecord<V, K>[])) return;
-    // The seek keeps the batch from counting as handled. If the cursor cannot be loaded, the batch fails.
-    await this.#align([owned]);
+    try {
+      if (await this.#commit(owned, cursor, projected as readonly ProjectedRecord<V, K>[])) return;
+      // The seek keeps the batch from counting as handled. If the cursor cannot be loaded, the batch fails.
+      await this.#align([owned]);
+    } catch (error) {
+      if (isFatal(error)) this.#consumer.fail(error);
+      throw error;
+    }
   }
 
-  /** Steps 2 and 3. @returns false if the stored cursor is not the expected one. */
+  /** Step 2. @returns false if the stored cursor is not the expected one. */
   async #commit(owned: OwnedPartition, to: Cursor, records: readonly ProjectedRecord<V, K>[]): Promise<boolean> {
     const { partition } = owned;
     const place = this.#places.get(owned)!;
@@ -178,19 +252,67 @@ export class ClientProjection<V, K, T> implements Projection {
     place.moves += 1;
     try {
       const tails = await this.#tailsBefore(partition);
-      const isMoved = await this.#database.transaction(async (transaction) => {
-        if (!(await this.#table.move(transaction, partition, from, to))) return false;
-        if (records.length === 0) return true;
-        if (tails.length > 0) this.#expectPassed(partition, tails, await this.#table.read(transaction));
-        await finishedWith(records, () => this.#handler(records, transaction));
-        return true;
-      });
+      const isMoved = await this.#runInTime(owned, records.length, (transaction) =>
+        this.#move(transaction, { partition, from, to, records, tails }),
+      );
       // The periodic check and a batch may overlap. Only a seek brings back a batch that was refused meanwhile.
       place.cursor = isMoved && place.cursor !== undefined ? to : undefined;
       return isMoved;
     } finally {
       place.moves -= 1;
     }
+  }
+
+  /** Halves the batches after a timeout. An append is never divided, so a larger one gets more time instead. */
+  async #runInTime(owned: OwnedPartition, count: number, work: (transaction: T) => Work<boolean>): Promise<boolean> {
+    if (count === 0) return await this.#transactions.run(work);
+    const { clock } = this.#host.platform;
+    const timeoutMs = Math.min(this.#transactions.timeoutMs * Math.ceil(count / owned.recordsMax || 1), TIMEOUT_MS_MAX);
+    const sinceMs = clock.monotonicMs();
+    try {
+      const isMoved = await this.#transactions.run(work, { timeoutMs });
+      if (clock.monotonicMs() - sinceMs < timeoutMs * REGROWTH_SHARE) {
+        owned.recordsMax = Math.max(owned.recordsMax, 2 * Math.min(count, owned.recordsMax));
+      }
+      return isMoved;
+    } catch (error) {
+      if (LogError.is(error) && error.code === 'TIMEOUT') {
+        owned.recordsMax = Math.ceil(Math.min(count, owned.recordsMax) / 2);
+      }
+      throw error;
+    }
+  }
+
+  /** Steps 3 and 4. */
+  *#move(transaction: T, { partition, from, to, records, tails }: Move<V, K>): Work<boolean> {
+    const move = (was: string, next: string): Work<boolean> => this.#table.move(transaction, partition, was, next);
+    if (records.length === 0) return yield* move(from, to);
+    if (!(yield* move(from, OPEN + from))) return false;
+    if (tails.length > 0) this.#expectPassed(partition, tails, yield* this.#table.read(transaction));
+    const callbacks = new ForEachWatch(records);
+    try {
+      yield* this.#finished(this.#handler(records, transaction));
+      if (callbacks.hasStarted) yield* this.#finished(callbacks.completion());
+    } finally {
+      callbacks.close();
+    }
+    try {
+      if (yield* move(OPEN + from, to)) return true;
+    } catch (cause) {
+      const remedy = 'If the handler catches the error of a statement, put that statement into a savepoint.';
+      throw new Error(`The transaction failed after its handler had returned. ${remedy}`, { cause });
+    }
+    // The handler has rolled back, and its later statements were outside the transaction.
+    yield* move(from, OPEN + from);
+    return false;
+  }
+
+  /** Work that has begun stays in its transaction, even if it ends the projection by being asynchronous. */
+  #finished(returned: unknown): Work<unknown> {
+    const work = finishedWork(returned);
+    const isRefused = this.#options.database.isSynchronous === true && isPromise(work);
+    if (isRefused) this.#consumer.fail(fatalError(MUST_BE_SYNCHRONOUS));
+    return awaited(work);
   }
 
   /** The offsets that the earlier partitions had when this partition was added. */
@@ -214,6 +336,13 @@ export class ClientProjection<V, K, T> implements Projection {
   async #align(partitions: readonly OwnedPartition[]): Promise<void> {
     const expected = partitions.map((owned) => this.#places.get(owned)?.cursor);
     const stored = await this.#table.load(partitions.map(({ partition }) => partition));
+    const open = [...stored.keys()].find((partition) => stored.get(partition)!.startsWith(OPEN));
+    if (open !== undefined) {
+      throw fatalError(
+        `Projection "${this.#options.group}" has stopped, because a COMMIT or ROLLBACK in its handler has separated ` +
+          `the rows of partition ${open} from their cursor. Remove that statement. ${REBUILD}.`,
+      );
+    }
     const isAstray = (owned: OwnedPartition, at: number): boolean => {
       const { cursor, moves = 0 } = this.#places.get(owned) ?? {};
       // A reader that has committed meanwhile has had a later look at its row.
@@ -254,7 +383,7 @@ export class ClientProjection<V, K, T> implements Projection {
     };
   }
 
-  /** Step 4. */
+  /** Step 5. */
   async #checkPeriodically(): Promise<void> {
     const { ending } = this.#consumer;
     for (;;) {
@@ -279,6 +408,7 @@ export class ClientProjection<V, K, T> implements Projection {
   }
 
   #report(thrown: unknown): void {
+    if (isFatal(thrown)) this.#consumer.fail(thrown);
     if (this.#consumer.ending.aborted) return;
     const { group } = this.#options;
     this.#host.failures.report({ kind: 'projection-failed', group, topic: this.#topic, error: asError(thrown) });
@@ -298,6 +428,8 @@ function checkArguments<T>(options: ProjectionOptions<T>, handler: unknown): voi
   if (typeof handler !== 'function') refuse('a function as its handler', handler);
   if (setup !== undefined && typeof setup !== 'function') refuse('a function as its setup', setup);
   if (from !== undefined && from !== 'earliest') refuse("'earliest' as its from", from);
+  const isAsync = [handler, setup].some((callback) => kindOf(Object(callback)) === 'AsyncFunction');
+  if (isAsync && database.isSynchronous === true) throw new LogError('INVALID', MUST_BE_SYNCHRONOUS);
 }
 
 function isActive({ signal, isClosing }: OwnedPartition): boolean {
@@ -321,7 +453,6 @@ function offsetIn(stored: StoredCursors, partition: number): number {
 /** Replaces the advice of a reader's error, because a projection cannot resume at another offset. */
 function explained(error: unknown, group: string, topic: string): unknown {
   if (!LogError.is(error)) return error;
-  const rebuild = 'Rebuild it with a new group and new tables';
   const stopped = (why: string): LogError => {
     const details = { ...error.details, group };
     return new LogError(error.code, `Projection "${group}" has stopped, because ${why}`, { details, cause: error });
@@ -334,7 +465,7 @@ function explained(error: unknown, group: string, topic: string): unknown {
       );
     case 'STALE_TOKEN':
     case 'OUT_OF_RANGE':
-      return stopped(`its rows reflect records that topic "${topic}" does not have, as after a restore. ${rebuild}.`);
+      return stopped(`its rows reflect records that topic "${topic}" does not have, as after a restore. ${REBUILD}.`);
     default:
       return error;
   }

@@ -1,79 +1,129 @@
 /**
- * The rows of one projection in the table `logdrive_cursors`: one for each partition that it has begun. The row of
- * partition 0 commits with the application's setup. Only the application deletes rows, together with its tables.
+ * The rows of one projection in the table `logdrive_cursors`: one for each partition that it has begun, and one without
+ * a topic for its group. Only the application deletes rows, together with its tables.
+ *
+ * Invariant: the group's row commits only while the application's tables have no record of the group. Either the group
+ * has no position, which it saves before its first record, or the setup has just created the tables.
  */
 import { LogError } from '../../protocol/index.ts';
-import { finishedWork } from '../callbacks/returned-work.ts';
-import type { ProjectionDatabase } from './databases.ts';
+import { literal } from './databases.ts';
+import { fatalError } from './fatal-error.ts';
+import type { Transactions, Work } from './transactions.ts';
 
 /** The cursors by partition. A cursor is empty until the projection has found the partition's start. */
 export type StoredCursors = ReadonlyMap<number, string>;
+
+export interface CursorTableParts<T> {
+  readonly transactions: Transactions<T>;
+  readonly group: string;
+  readonly topic: string;
+  readonly setup: ((transaction: T) => Work<unknown>) | undefined;
+  /** Whether the group has a position in any topic. */
+  hasPositions(): Promise<boolean>;
+}
 
 const TABLE = 'logdrive_cursors';
 const COLUMNS =
   'projection text, topic text, part integer, cursor text NOT NULL, PRIMARY KEY (projection, topic, part)';
 
 export class CursorTable<T> {
-  readonly #database: ProjectionDatabase<T>;
+  readonly #parts: CursorTableParts<T>;
+  readonly #transactions: Transactions<T>;
   /** The first two columns of the rows, as SQL. */
   readonly #key: string;
-  readonly #setup: ((transaction: T) => unknown) | undefined;
 
-  constructor(database: ProjectionDatabase<T>, group: string, topic: string, setup?: (transaction: T) => unknown) {
-    this.#database = database;
-    this.#key = `${literal(group)}, ${literal(topic)}`;
-    this.#setup = setup;
+  constructor(parts: CursorTableParts<T>) {
+    this.#parts = parts;
+    this.#transactions = parts.transactions;
+    this.#key = `${literal(parts.group)}, ${literal(parts.topic)}`;
   }
 
   /** Returns all cursors, after it has created the table and the rows of these partitions if they are missing. */
   async load(partitions: readonly number[]): Promise<StoredCursors> {
     const stored = await this.#readOrCreate();
-    const missing = [...new Set([0, ...partitions])].filter((partition) => !stored.has(partition));
-    if (missing.length === 0) return stored;
-    // Two processes lock the rows in the same order. The second one waits here until the setup has committed.
-    const rows = missing.sort((a, b) => a - b).map((partition) => `(${this.#key}, ${partition}, '')`);
-    const insert = `INSERT INTO ${TABLE} VALUES ${rows.join(', ')} ON CONFLICT DO NOTHING RETURNING part, cursor`;
-    return await this.#database.transaction(async (transaction) => {
-      if ((await this.#query(transaction, insert)).has(0)) await finishedWork(this.#setup?.(transaction));
-      return await this.read(transaction);
-    });
+    // @compat 0.12.0: its processes run the setup unless partition 0 has a row.
+    const wanted = [...new Set([0, ...partitions])].sort((a, b) => a - b);
+    if (wanted.every((partition) => stored.has(partition))) return stored;
+    const hasPositions = await this.#parts.hasPositions();
+    return await this.#transactions.run((transaction) => this.#begin(transaction, wanted, hasPositions));
   }
 
-  read(transaction: T): Promise<StoredCursors> {
+  peek(): Promise<StoredCursors> {
+    return this.#transactions.run((transaction) => this.read(transaction), { isReadOnly: true });
+  }
+
+  read(transaction: T): Work<StoredCursors> {
     return this.#query(transaction, `SELECT part, cursor FROM ${TABLE} WHERE (projection, topic) = (${this.#key})`);
   }
 
   /** Changes a cursor if it still has the expected value, and locks its row. @returns whether it had that value. */
-  async move(transaction: T, partition: number, from: string, to: string): Promise<boolean> {
+  *move(transaction: T, partition: number, from: string, to: string): Work<boolean> {
     const isExpected = `(projection, topic, part) = (${this.#key}, ${partition}) AND cursor = ${literal(from)}`;
     const update = `UPDATE ${TABLE} SET cursor = ${literal(to)} WHERE ${isExpected} RETURNING part, cursor`;
-    return (await this.#query(transaction, update)).size === 1;
+    return (yield* this.#query(transaction, update)).size === 1;
+  }
+
+  *#begin(transaction: T, partitions: readonly number[], hasPositions: boolean): Work<StoredCursors> {
+    const group = literal(this.#parts.group);
+    const insert = (rows: string): Work<StoredCursors> =>
+      this.#query(transaction, `INSERT INTO ${TABLE} VALUES ${rows} ON CONFLICT DO NOTHING RETURNING part, cursor`);
+    // A second process waits here until the setup has committed.
+    if ((yield* insert(`(${group}, '', 0, '')`)).size > 0) {
+      // A group that 0.12.0 has set up has only the rows of its partitions.
+      const begun = `SELECT part, cursor FROM ${TABLE} WHERE projection = ${group} AND topic <> '' LIMIT 1`;
+      if ((yield* this.#query(transaction, begun)).size === 0) yield* this.#setUp(transaction, hasPositions);
+    }
+    yield* insert(partitions.map((partition) => `(${this.#key}, ${partition}, '')`).join(', '));
+    return yield* this.read(transaction);
+  }
+
+  *#setUp(transaction: T, hasPositions: boolean): Work<void> {
+    const { group, setup } = this.#parts;
+    const gone = `Group "${group}" has run before, but the table ${TABLE} has no row of it.`;
+    try {
+      if (setup !== undefined) yield* setup(transaction);
+    } catch (cause) {
+      throw hasPositions ? new Error(`${gone} Its setup failed`, { cause }) : cause;
+    }
+    if (!hasPositions || (yield* this.#failsIfRepeated(transaction))) return;
+    throw fatalError(
+      `${gone} A schema tool may have dropped that table. The projection has stopped, because it could store records ` +
+        'twice. Restore those rows, or empty its tables and delete the group: docs/databases.md#migrations.',
+    );
+  }
+
+  /** A setup that also succeeds on existing tables, as with IF NOT EXISTS, does not prove that they are new. */
+  *#failsIfRepeated(transaction: T): Work<boolean> {
+    const { setup } = this.#parts;
+    if (setup === undefined) return false;
+    yield* this.#transactions.query(transaction, 'SAVEPOINT logdrive_setup');
+    try {
+      yield* setup(transaction);
+      return false;
+    } catch {
+      yield* this.#transactions.query(transaction, 'ROLLBACK TO SAVEPOINT logdrive_setup');
+      return true;
+    }
   }
 
   /** Reading comes first, because an administrator may have created the table for a user who cannot. */
   async #readOrCreate(): Promise<StoredCursors> {
-    const database = this.#database;
-    const read = (): Promise<StoredCursors> => database.transaction((transaction) => this.read(transaction));
-    const create = async (transaction: T): Promise<unknown> =>
-      await database.query(transaction, `CREATE TABLE IF NOT EXISTS ${TABLE} (${COLUMNS})`);
+    const create = (transaction: T): Work<unknown> =>
+      this.#transactions.query(transaction, `CREATE TABLE IF NOT EXISTS ${TABLE} (${COLUMNS})`);
     try {
-      return await read();
+      return await this.peek();
     } catch (error) {
       if (LogError.is(error) && error.code === 'TIMEOUT') throw error;
       // The creation also fails if another process creates the table at the same time.
-      const [created] = await Promise.allSettled([database.transaction(create)]);
-      return await read().catch((again: unknown) => {
+      const [created] = await Promise.allSettled([this.#transactions.run(create)]);
+      return await this.peek().catch((again: unknown) => {
         throw created.status === 'rejected' ? created.reason : again;
       });
     }
   }
 
-  async #query(transaction: T, sql: string): Promise<StoredCursors> {
-    const rows = (await this.#database.query(transaction, sql)) as readonly { part: unknown; cursor: string }[];
+  *#query(transaction: T, sql: string): Work<StoredCursors> {
+    const rows = (yield* this.#transactions.query(transaction, sql)) as readonly { part: unknown; cursor: string }[];
     return new Map(rows.map(({ part, cursor }) => [Number(part), cursor]));
   }
-}
-
-function literal(text: string): string {
-  return `'${text.replaceAll("'", "''")}'`;
 }

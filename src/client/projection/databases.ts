@@ -1,9 +1,9 @@
 /** The databases in which a projection can keep its cursors. The client depends on none of their packages. */
-import type { Timers } from '../../base/env.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
-import { withDeadline } from '../../base/waits.ts';
 import { LogError } from '../../protocol/index.ts';
 import { onAbort } from '../connection/on-abort.ts';
+import { isPromise } from '../records/schema.ts';
+import { fatalError } from './fatal-error.ts';
 
 /** A database with PostgreSQL's or SQLite's SQL. `T` is its handle for a transaction. */
 export interface ProjectionDatabase<T> {
@@ -11,6 +11,8 @@ export interface ProjectionDatabase<T> {
   transaction<R>(work: (transaction: T) => Promise<R>, limit?: TransactionLimit): Promise<R>;
   /** Runs a statement without parameters, and returns its rows. */
   query(transaction: T, sql: string): Promise<readonly object[]> | readonly object[];
+  /** Set by sqlite(). The `work` of a projection then returns its result without a promise. */
+  readonly isSynchronous?: boolean;
 }
 
 /** When the projection stops waiting for a transaction. A later commit does no harm. */
@@ -18,13 +20,15 @@ export interface TransactionLimit {
   readonly timeoutMs: number;
   /** Aborts after `timeoutMs`. The database should then free the transaction's connection and locks. */
   readonly signal: AbortSignal;
+  /** Whether the transaction only reads, and needs no write lock. */
+  readonly isReadOnly?: boolean;
 }
 
 /** The part of a client of the package `pg` that a projection uses. */
 export interface PostgresClient {
   query(sql: string): Promise<{ readonly rows: readonly object[]; readonly command: string }>;
-  on(event: 'error', listener: () => void): unknown;
-  off(event: 'error', listener: () => void): unknown;
+  on(event: 'error' | 'notice', listener: (message: { readonly code?: string | undefined }) => void): unknown;
+  off(event: 'error' | 'notice', listener: (message: { readonly code?: string | undefined }) => void): unknown;
   release(isBroken?: boolean): void;
 }
 
@@ -34,17 +38,33 @@ export interface PostgresPool<C> {
   connect(callback: never): unknown;
 }
 
-/** The part of a connection of `node:sqlite` that a projection uses. */
+/** The part of a connection of `node:sqlite` or better-sqlite3 that a projection uses. */
 export interface SqliteConnection {
   readonly isTransaction?: boolean;
+  readonly inTransaction?: boolean;
   exec(sql: string): unknown;
-  prepare(sql: string): { all(): readonly unknown[] };
+  prepare(sql: string): { readonly reader?: boolean; all(): readonly unknown[] };
 }
+
+/** PostgreSQL's warning about a BEGIN inside a transaction. */
+const NESTED_BEGIN = '25001';
 
 /** Keeps a projection in PostgreSQL, through a pool of the package `pg`. */
 export function postgres<C extends PostgresClient>(pool: PostgresPool<C>): ProjectionDatabase<C> {
   if (typeof pool?.connect !== 'function' || 'connectionParameters' in pool) {
     throw new LogError('INVALID', 'postgres() needs a Pool of the package pg. A single Client cannot reconnect.');
+  }
+  /** That of the first connection. Other users of the pool may change the search path of theirs. */
+  let searchPath: string | undefined;
+  async function begin(client: C, timeoutMs: number): Promise<void> {
+    searchPath ??= ((await client.query('SHOW search_path')).rows[0] as { search_path: string }).search_path;
+    // The server must end the transaction of a process that hangs or is cut off, whose locks would stop its successor.
+    // It also does not notice a closed connection while a statement waits for a lock.
+    await client.query(`BEGIN;
+      SET LOCAL idle_in_transaction_session_timeout = ${timeoutMs};
+      SET LOCAL statement_timeout = ${timeoutMs};
+      SET LOCAL client_min_messages = warning;
+      SELECT set_config('search_path', ${literal(searchPath)}, true)`);
   }
   return {
     query: async (client, sql) => (await client.query(sql)).rows,
@@ -58,13 +78,19 @@ export function postgres<C extends PostgresClient>(pool: PostgresPool<C>): Proje
         if (!isReleased) client.release(true);
         isReleased = true;
       };
+      let refusal: LogError | undefined;
+      // The COMMIT that follows a handler's BEGIN would commit a part of the batch.
+      const onNotice = ({ code }: { readonly code?: string | undefined }): void => {
+        if (code !== NESTED_BEGIN) return;
+        const remedy = 'Use a savepoint, or let your ORM begin the transactions: docs/databases.md.';
+        refusal = fatalError(`The handler or setup of a projection must not begin a transaction. ${remedy}`);
+        close();
+      };
+      client.on('notice', onNotice);
       const stopWatching = limit && onAbort(limit.signal, close);
       try {
         limit?.signal.throwIfAborted();
-        // The server ends the transaction of a process that hangs or is cut off, whose locks would stop its successor.
-        await client.query(
-          limit ? `BEGIN; SET LOCAL idle_in_transaction_session_timeout = ${limit.timeoutMs}` : 'BEGIN',
-        );
+        await (limit ? begin(client, limit.timeoutMs) : client.query('BEGIN'));
         const result = await work(client);
         // After an error that the handler has caught, COMMIT rolls back without failing.
         if ((await client.query('COMMIT')).command !== 'COMMIT') {
@@ -76,8 +102,9 @@ export function postgres<C extends PostgresClient>(pool: PostgresPool<C>): Proje
         return result;
       } catch (error) {
         close();
-        throw error;
+        throw refusal ?? error;
       } finally {
+        client.off('notice', onNotice);
         stopWatching?.();
       }
     },
@@ -86,53 +113,43 @@ export function postgres<C extends PostgresClient>(pool: PostgresPool<C>): Proje
 
 function ignore(): void {}
 
+export function literal(text: string): string {
+  return `'${text.replaceAll("'", "''")}'`;
+}
+
 /** The transactions of all projections on one connection take turns. */
 const TURNS = new WeakMap<SqliteConnection, SerialQueue>();
 
-/**
- * Keeps a projection in SQLite, through a connection of `node:sqlite`. Give the application's own writes another
- * connection, because they would become part of the projection's transactions.
- */
+/** Keeps a projection in SQLite, through `node:sqlite` or better-sqlite3. Its handler and setup must be synchronous. */
 export function sqlite<D extends SqliteConnection>(db: D): ProjectionDatabase<D> {
   if (typeof db?.exec !== 'function' || typeof db.prepare !== 'function') {
-    throw new LogError('INVALID', 'sqlite() needs a DatabaseSync of node:sqlite.');
+    throw new LogError('INVALID', 'sqlite() needs a DatabaseSync of node:sqlite, or a Database of better-sqlite3.');
   }
   const turns = TURNS.get(db) ?? new SerialQueue();
   TURNS.set(db, turns);
   return {
-    query: (_, sql) => db.prepare(sql).all() as readonly object[],
+    isSynchronous: true,
+    query(_, sql) {
+      const statement = db.prepare(sql);
+      if (statement.reader !== false) return statement.all() as readonly object[];
+      db.exec(sql);
+      return [];
+    },
     transaction: (work, limit) =>
       turns.run(async () => {
         limit?.signal.throwIfAborted();
-        db.exec('BEGIN IMMEDIATE');
+        db.exec(limit?.isReadOnly === true ? 'BEGIN' : 'BEGIN IMMEDIATE');
         try {
-          const result = await work(db);
+          const returned = work(db);
+          // An await would let other code run while this thread holds the write lock.
+          const result = isPromise(returned) ? await returned : returned;
           db.exec('COMMIT');
           return result;
         } catch (error) {
           // Some errors, such as a full disk, end the transaction themselves.
-          if (db.isTransaction !== false) db.exec('ROLLBACK');
+          if ((db.isTransaction ?? db.inTransaction) !== false) db.exec('ROLLBACK');
           throw error;
         }
       }),
-  };
-}
-
-/** Gives each transaction a time limit, because a database whose host hangs may never answer. */
-export function withTimeLimit<T>(
-  database: ProjectionDatabase<T>,
-  timers: Timers,
-  timeoutMs: number,
-): ProjectionDatabase<T> {
-  return {
-    query: (transaction, sql) => database.query(transaction, sql),
-    transaction(work) {
-      const late = new AbortController();
-      return withDeadline(timers, timeoutMs, database.transaction(work, { timeoutMs, signal: late.signal }), () => {
-        const remedy = 'If the database works, lower maxRecords or raise timeoutMs.';
-        late.abort(new LogError('TIMEOUT', `A transaction of the projection took over ${timeoutMs} ms. ${remedy}`));
-        return late.signal.reason;
-      });
-    },
   };
 }

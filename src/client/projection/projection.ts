@@ -13,11 +13,11 @@ export interface ProjectionOptions<T>
   readonly group: string;
   /** The database of the projection's tables, such as `postgres(pool)` or `sqlite(db)`. */
   readonly database: ProjectionDatabase<T>;
-  /** Creates the tables. It commits once for each group and topic, together with the first cursor. */
+  /** Creates the tables. It commits once for each group, together with the first cursor. */
   readonly setup?: (transaction: T) => unknown;
   /** Lets a new projection start although the topic has lost its first records. Without it, that fails. */
   readonly from?: 'earliest';
-  /** The time limit of a transaction in ms, after which it is tried again. Default: `sessionMs`, at most 30000. */
+  /** The time limit of a transaction in ms, after which its batch is halved. Default: `sessionMs`, at most 30000. */
   readonly timeoutMs?: number;
 }
 
@@ -48,7 +48,8 @@ export type ProjectionHandler<V, K, T> = (records: readonly ProjectedRecord<V, K
 export interface Projection extends AsyncDisposable {
   /**
    * Resolves after drain().
-   * @throws LogError STALE_TOKEN if the topic has lost handled records, TRIMMED if it has lost unhandled ones.
+   * @throws LogError STALE_TOKEN if the topic has lost handled records, TRIMMED if it has lost unhandled ones, and
+   * INVALID if the cursors are gone or the handler breaks a rule of its transaction.
    */
   readonly done: Promise<void>;
   /**

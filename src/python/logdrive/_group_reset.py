@@ -10,6 +10,9 @@ from ._transport import Request, Transport, route
 
 ResetTarget = int | datetime | Literal["earliest", "latest"]
 
+#: The note with which a projection saves its positions.
+PROJECTION_NOTE = "logdrive:projection"
+
 
 async def reset_group(
     transport: Transport,
@@ -28,6 +31,10 @@ async def reset_group(
     all_rows = await _rows_of(transport, group, create)
     topic = _only_topic(group, all_rows) if topic is None else topic
     rows = {row["partition"]: row for row in all_rows if row["topic"] == topic}
+    if any(row.get("note") == PROJECTION_NOTE for row in rows.values()):
+        message = f'Group "{group}" is a projection, which reads from the cursors in its database.'
+        message += " To skip a record, make its handler ignore that record. To replay, rebuild it with a new group."
+        raise LogError("WRONG_KIND", message, details={"group": group, "topic": topic})
     described = await transport.send(Request("GET", route("topics", topic)))
     wanted = range(len(described["partitions"])) if partition is None else [partition]
     if isinstance(to, int) and to > 0 and len(wanted) > 1:

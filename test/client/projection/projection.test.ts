@@ -1,68 +1,11 @@
 /** project() on SQLite, whose connection the tests break, hold back and roll back. */
 // @module-tag slow
-import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, onTestFinished, test } from 'vitest';
-import {
-  json,
-  type ProjectedRecord,
-  type Projection,
-  type ProjectionDatabase,
-  type ProjectionOptions,
-  postgres,
-  sqlite,
-  utf8,
-} from '../../../src/client/index.ts';
+import { expect, test } from 'vitest';
+import { json, postgres, sqlite, utf8 } from '../../../src/client/index.ts';
 import { CHECK_MS } from '../../../src/client/projection/client-projection.ts';
 import { eventually } from '../../support/eventually.ts';
-import { startTopic } from '../support/grown-topic.ts';
-
-type Options = Partial<ProjectionOptions<DatabaseSync>>;
-type Records = readonly ProjectedRecord<number, string>[];
-
-function insert(records: Records, db: DatabaseSync): void {
-  for (const { key, value, marker } of records) {
-    if (marker === 'delete') db.prepare('DELETE FROM entries WHERE key = ?').run(key!);
-    else db.prepare('INSERT INTO entries VALUES (?, ?)').run(key!, value);
-  }
-}
-
-/** The table `entries` gets one row for each record of the topic `accounts`. */
-async function start(partitions = 1) {
-  const topic = await startTopic(partitions);
-  const db = new DatabaseSync(':memory:');
-  const database = sqlite(db);
-  const running: Projection[] = [];
-  onTestFinished(() => Promise.allSettled(running.map((each) => each.drain({ timeoutMs: 100 }))).then(() => {}));
-  function project(options: Options = {}, handler: (records: Records, db: DatabaseSync) => unknown = insert) {
-    const setup = (): void => db.exec('CREATE TABLE entries (key TEXT, value INTEGER)');
-    const projection = topic.open().project({ group: "ann's", database, setup, ...options }, handler);
-    projection.done.catch(() => undefined);
-    running.push(projection);
-    return projection;
-  }
-  const rows = () => db.prepare('SELECT key, value FROM entries').all() as { key: string; value: number }[];
-  /** Each record is one row, and the rows of each key are in order. */
-  function expectExact(): void {
-    const byKey = (a: { key: string }, b: { key: string }): number => a.key.localeCompare(b.key);
-    const ordered = rows().sort((a, b) => a.value - b.value);
-    expect(ordered.map(({ value }) => value)).toEqual(Array.from({ length: topic.written.count }, (_, at) => at + 1));
-    expect(rows().sort(byKey)).toEqual(ordered.sort(byKey));
-  }
-  /** @returns a function that takes the database back to this moment. */
-  function copy(): () => void {
-    const tables = ['entries', 'logdrive_cursors'];
-    db.exec(tables.map((name) => `CREATE TABLE old_${name} AS SELECT * FROM ${name};`).join(''));
-    return () =>
-      db.exec(tables.map((name) => `DELETE FROM ${name}; INSERT INTO ${name} SELECT * FROM old_${name};`).join(''));
-  }
-  /** The database behind a connection that calls `around` with each transaction. */
-  const through = (around: <R>(run: () => Promise<R>) => Promise<R>): ProjectionDatabase<DatabaseSync> => ({
-    ...database,
-    transaction: (work) => around(() => database.transaction(work)),
-  });
-  return { ...topic, db, project, rows, expectExact, copy, through };
-}
+import { insert, type Options, start } from './support/entries.ts';
 
 async function recreateWithStreams(it: Awaited<ReturnType<typeof start>>, retention = {}) {
   await it.admin.deleteTopic('accounts');
@@ -159,7 +102,7 @@ test('the group falls back with the database at once, so that no caller takes lo
   await first.drain();
   it.db.exec('DROP TABLE entries; DROP TABLE logdrive_cursors');
   const begun = Promise.withResolvers<void>();
-  it.project({}, (records, db) => {
+  it.project({ database: it.waiting }, (records, db) => {
     begun.resolve();
     return sleep(100).then(() => insert(records, db));
   });
@@ -279,7 +222,7 @@ test('the callbacks of forEach() are part of the transaction', async () => {
   const it = await start();
   await it.write(1);
   let failures = 1;
-  const projection = it.project({}, (records, db) => {
+  const projection = it.project({ database: it.waiting }, (records, db) => {
     records.forEach(async (record) => {
       await sleep(record.offset);
       insert([record], db);

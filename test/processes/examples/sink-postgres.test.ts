@@ -188,6 +188,14 @@ describe.skipIf(!HAS_POSTGRES)('the sink for PostgreSQL', () => {
     await expectEachOrderOnce();
   });
 
+  test('stores a 64-bit id, and an order whose other fields PostgreSQL would refuse', async () => {
+    const id = 1_970_670_598_291_982_291n;
+    await client.topic('orders', json()).append({ value: { id, total: 1, note: '\0\ud83d' } });
+    start();
+    await client.admin.whenHandled('sales', { topic: 'orders' }, { timeoutMs: HANG_MS });
+    expect((await pool.query('SELECT order_id FROM sales')).rows).toEqual([{ order_id: `${id}` }]);
+  });
+
   test('reads added partitions', async () => {
     await startWithOrders();
     await client.admin.setPartitions('orders', 2 * PARTITIONS);

@@ -1,13 +1,14 @@
 /**
  * Two processes project a growing topic into a database that is slow, breaks connections, loses answers to COMMIT, and
- * fails over to lagging copies. Writers wait for their own records, and for the whole topic, with whenHandled().
+ * fails over to lagging copies. A schema tool drops the cursors until a restore. Handlers exceed their time limit, and
+ * catch errors that abort the transaction. Writers wait for their own records, and for the whole topic.
  *
  * - After each commit, the table has no record twice, and has each partition and each key in order.
- * - In the end, it has every acknowledged record, and no process has stopped with an error.
+ * - In the end, it has every acknowledged record, and a process has stopped only because its cursors were dropped.
  * - whenHandled() resolves only for records that the database has committed, although a failover may lose them again.
  */
 import { json } from '../../../src/client/records/codec.ts';
-import { ModelDatabase } from '../../support/model-database.ts';
+import { ModelDatabase, type ModelTransaction } from '../../support/model-database.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Members, SESSION_MS, type Work } from '../groups/members.ts';
@@ -47,12 +48,16 @@ class Bookings {
   readonly #acked = new Map<number, string>();
   readonly #everCommitted = new Set<number>();
   #sent = 0;
+  #hasSetup = false;
+  /** The number of times that the cursors were dropped or restored. It is odd while they are gone. */
+  #cursorChanges = 0;
 
   constructor(context: WorkloadContext) {
     this.#context = context;
   }
 
   async run(it: SimClient): Promise<void> {
+    this.#hasSetup = it.random.chance(0.5);
     const members = new Members({
       it,
       slots: ['projector1', 'projector2'],
@@ -108,9 +113,21 @@ class Bookings {
 
   async #failOver(it: SimClient): Promise<void> {
     for (await it.sleep(it.random.below(2_000)); !it.world.isHealed; await it.sleep(it.random.below(3_000))) {
-      this.#database.failOver(it.random.pick([1, 3, 10, 30]));
+      if (this.#database.rows.length > 0 && it.random.chance(0.3)) await this.#dropCursors(it);
+      // Without a setup, a projection refuses a database that has lost even its start.
+      const lostMax = this.#hasSetup ? this.#database.commits : this.#database.commitsSinceStart;
+      this.#database.failOver(Math.min(it.random.pick([1, 3, 10, 30]), lostMax));
       it.count('database failed over');
     }
+  }
+
+  async #dropCursors(it: SimClient): Promise<void> {
+    const { commits } = this.#database;
+    this.#database.dropCursors();
+    this.#cursorChanges += 1;
+    await it.sleep(it.random.pick([500, 6_000]));
+    this.#database.failOver(this.#database.commits - commits);
+    this.#cursorChanges += 1;
   }
 
   #project(it: SimClient): Work {
@@ -125,20 +142,29 @@ class Bookings {
       concurrency: it.random.pick([1, 4]),
       maxRecords: it.random.pick([1, 5, 1_000]),
       // A transaction may outlast the session of its process.
-      timeoutMs: 30_000,
+      timeoutMs: it.random.pick([100, 30_000]),
+      ...(this.#hasSetup && {
+        setup: (transaction: ModelTransaction<Row>) => database.query(transaction, 'CREATE TABLE bookings (value)'),
+      }),
     };
     let drain: (() => unknown) | undefined;
     let isDrained = false;
     return {
       run: async () => {
         if (isDrained) return;
+        const changes = this.#cursorChanges;
         const projection = it.sdk
           .topic(TOPIC, json<number>())
-          .project({ group: GROUP, database, sessionMs: SESSION_MS, ...batches }, (records, { rows }) => {
-            for (const { partition, offset, value } of records) rows.push({ partition, offset, value: value! });
+          .project({ group: GROUP, database, sessionMs: SESSION_MS, ...batches }, async (records, transaction) => {
+            await it.sleep(records.length * it.random.below(20));
+            if (!it.world.isHealed && it.random.chance(0.03)) transaction.isAborted = true;
+            for (const { partition, offset, value } of records)
+              transaction.rows.push({ partition, offset, value: value! });
           });
         drain = () => projection.drain().catch(none);
         await projection.done.catch((error) => {
+          const hasMetDrop = changes % 2 === 1 || changes < this.#cursorChanges;
+          if (hasMetDrop && !this.#hasSetup && error.code === 'INVALID') return;
           if (!isDrained) this.#anomalies.add('stopped', `a process ended with ${error}`);
         });
       },
