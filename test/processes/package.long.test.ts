@@ -199,9 +199,10 @@ describe("an application's overrides replace the dependencies", { timeout: INSTA
   });
 
   test.for([
-    ['topic', ['protobufjs', 'ws']],
+    ['topic ls', ['protobufjs', 'ws']],
     ['serve', ['pino', 'protobufjs', 'ws']],
   ] as const)('of the command %s', ([command, expected]) => {
-    expect(patchedIn(run(project, 'node_modules/.bin/logdrive', command, '--help'))).toEqual(expected);
+    const output = run(project, 'node_modules/.bin/logdrive', ...command.split(' '), '--help');
+    expect(patchedIn(output)).toEqual(expected);
   });
 });
