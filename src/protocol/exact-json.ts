@@ -1,6 +1,6 @@
 /**
- * JSON in which every integer keeps its digits. An integer whose digits a number would change is read as a bigint, and
- * a bigint is written as its digits. A reviver or replacer is several times as slow, so only such values get one.
+ * JSON in which every integer keeps its value. An integer beyond Number.MAX_SAFE_INTEGER is read as a bigint, and a
+ * bigint is written as its digits. A reviver or replacer is several times as slow, so only such values get one.
  */
 import { LogError } from './errors.ts';
 
@@ -17,6 +17,7 @@ const LONG_DIGITS = 16;
 const LONG_INTEGER = new RegExp(`^-?\\d{${LONG_DIGITS},${INTEGER_DIGITS_MAX}}$`);
 /** Finds that many digits in a row, unless they begin a string. V8 skips text only for digits that are spelled out. */
 const LONG_RUN = new RegExp(`${'\\d'.repeat(LONG_DIGITS)}(?<!["\\d]\\d{${LONG_DIGITS}})`);
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 type Replacer = (name: string, value: unknown) => unknown;
 
@@ -26,9 +27,10 @@ export function parseExact(text: string): unknown {
 }
 
 /**
- * Returns the value with bigints for the integers that parsing has rounded.
+ * Returns the value with bigints for the integers that parsing may have rounded.
  * @param value The parsed `text`.
  * @throws LogError INVALID if the value may have such an integer, and is too deeply nested for a reviver.
+ * @throws LogError UNSUPPORTED if it has one, and the runtime gives a reviver no source text.
  */
 export function withExactIntegers(value: unknown, text: string): unknown {
   const isLong = text.length > LONG_TEXT_CHARS;
@@ -36,6 +38,11 @@ export function withExactIntegers(value: unknown, text: string): unknown {
   // A regular expression is faster for each character, but slower to start.
   const hasRun = isLong ? LONG_RUN.test(text) : hasDigitRun(text, LONG_DIGITS);
   if (!hasRun || !mayBeRounded(value, 0, Number.POSITIVE_INFINITY)) return value;
+  if (!('rawJSON' in JSON)) {
+    if (!text.match(STRING_OR_NUMBER)?.some(isLongInteger)) return value;
+    const what = 'The JSON has an integer of 2^53 or more, which only a runtime with JSON.rawJSON() can read exactly.';
+    throw new LogError('UNSUPPORTED', `${what} Use a newer browser, or store the integer as a string.`);
+  }
   try {
     return JSON.parse(text, exactInteger);
   } catch (cause) {
@@ -45,7 +52,11 @@ export function withExactIntegers(value: unknown, text: string): unknown {
 }
 
 function exactInteger(_: string, value: unknown, { source }: { readonly source?: string }): unknown {
-  return typeof value === 'number' && LONG_INTEGER.test(source!) && String(value) !== source ? BigInt(source!) : value;
+  return typeof value === 'number' && isLongInteger(source!) ? BigInt(source!) : value;
+}
+
+function isLongInteger(source: string): boolean {
+  return LONG_INTEGER.test(source) && !Number.isSafeInteger(Number(source));
 }
 
 /** Like JSON.stringify(). @throws TypeError for a circular reference. */

@@ -269,7 +269,9 @@ export class NodeDisk implements Disk {
   async space(path: string): Promise<{ freeBytes: number; totalBytes: number }> {
     const stat = await call<fs.StatsFs>('statfs', path, (done) => fs.statfs(path, done));
     const unit = spaceUnit(stat);
-    return { freeBytes: stat.bavail * unit, totalBytes: stat.blocks * unit };
+    // Elastic file systems report exabytes, which would reach other nodes and clients as bigints.
+    const bytesOf = (blocks: number): number => Math.min(blocks * unit, Number.MAX_SAFE_INTEGER);
+    return { freeBytes: bytesOf(stat.bavail), totalBytes: bytesOf(stat.blocks) };
   }
 
   lock(path: string, onLost: (error: StorageError) => void): Promise<DiskLock> {

@@ -50,6 +50,13 @@ async function crashAfter(writes: number, call: () => Promise<unknown>): Promise
   vi.restoreAllMocks();
 }
 
+test('a large number stays a number in data and progress, as on Redis', async () => {
+  const job = await app.queue.add('large', { wei: 2 ** 63 });
+  await job.updateProgress({ wei: 1e18 });
+  expect(await app.queue.getJob(job.id!)).toMatchObject({ data: { wei: 2 ** 63 }, progress: { wei: 1e18 } });
+  expect((await app.take()).data).toEqual({ wei: 2 ** 63 });
+});
+
 test.for([1, 2, 3])('a debounce with a jobId leaves one job after a crash at write %i', async (writes) => {
   const add = (jobId: string) =>
     app.queue.add(jobId, {}, { jobId, delay: HOUR_MS, deduplication: { id: 'x', replace: true } });

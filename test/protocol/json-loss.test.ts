@@ -1,6 +1,6 @@
 /** A value of an application comes back as it was, or is refused. */
 import * as fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { z } from 'zod';
 import { json } from '../../src/client/index.ts';
 import { decodeStored, encodeStored } from '../../src/client/queue/stored-value.ts';
@@ -19,8 +19,12 @@ class Hidden {
 const text = fc.string({ unit: fc.constantFrom('"', '\\', ':', ',', '[', '-', '$', 'é', '9007199254740993') });
 /** JSON.parse() of Node.js 24.16 can confuse a key that has an escape with an earlier key that has a backslash. */
 const key = text.filter((name) => !name.includes('\\'));
-const finite = fc.double({ noNaN: true, noDefaultInfinity: true }).map((number) => number + 0);
-const long = fc.bigInt(-(2n ** 80n), 2n ** 80n).filter((integer) => String(Number(integer)) !== String(integer));
+/** Numbers that are not written as long integers. */
+const finite = fc
+  .double({ noNaN: true, noDefaultInfinity: true })
+  .map((number) => number + 0)
+  .filter((number) => Math.abs(number) < 2 ** 53 || Math.abs(number) >= 1e21);
+const long = fc.bigInt(-(2n ** 80n), 2n ** 80n).filter((integer) => !Number.isSafeInteger(Number(integer)));
 const scalar = fc.oneof(text, finite, long, fc.boolean(), fc.constant(null));
 /** What a step keeps, and JSON does not. */
 const rich = fc.oneof(
@@ -143,8 +147,39 @@ test('toJSON(), undefined and class instances follow the rules of JSON', () => {
   expect(losslessJson(value)).toBe(JSON.stringify(value));
 });
 
-test('only an integer whose digits would change becomes a bigint', () => {
-  const same = '[9007199254740992, 1234567890123456800, 0.12345678901234567891, 1e300, "\\":9007199254740993"]';
+test('an integer keeps its value, also if a number prints its digits', async () => {
+  const near = fc
+    .tuple(fc.integer({ min: 52, max: 70 }), fc.bigInt(-3n, 3n))
+    .map(([bits, by]) => 2n ** BigInt(bits) + by);
+  const printed = fc.double({ min: 2 ** 53, max: 1e20, noNaN: true }).map((number) => BigInt(String(number)));
+  await fc.assert(
+    fc.property(fc.oneof(near, printed), fc.constantFrom(1n, -1n), (size, sign) => {
+      const id = size * sign;
+      expect(asRecord({ id })).toStrictEqual({ id: size < 2n ** 53n ? Number(id) : id });
+    }),
+    SEEDED,
+  );
+});
+
+test('a large number is read as a bigint, from which Number() restores it', () => {
+  for (const number of [2 ** 53, 2 ** 63, -1.2345e20]) {
+    expect([typeof asRecord(number), Number(asRecord(number))]).toEqual(['bigint', number]);
+    expect(() => json(z.number()).checkValue!(number)).toThrow('as a bigint');
+  }
+});
+
+test('a runtime without the source text of JSON refuses only long integers, and says what it lacks', () => {
+  const descriptor = Object.getOwnPropertyDescriptor(JSON, 'rawJSON')!;
+  onTestFinished(() => void Object.defineProperty(JSON, 'rawJSON', descriptor));
+  Reflect.deleteProperty(JSON, 'rawJSON');
+  const read = (text: string): unknown => codec.decodeValue(Buffer.from(text), {} as never);
+  const plain = '[6.02e23, 0.30000000000000004, 9007199254740991, 90071992547409930.5, "\\" 9007199254740993"]';
+  expect(read(plain)).toStrictEqual(JSON.parse(plain));
+  expect(() => read('["\\\\", -9007199254740993]')).toThrow('JSON.rawJSON()');
+});
+
+test('only an integer of 2^53 or more becomes a bigint', () => {
+  const same = '[9007199254740991, -9007199254740991, 0.12345678901234567891, 1e300, "\\":9007199254740993"]';
   expect(parseExact(same)).toStrictEqual(JSON.parse(same));
   expect(parseExact('[1, 0.5, 9007199254740993, ""]')).toStrictEqual([1, 0.5, 9007199254740993n, '']);
   expect(parseExact('-9007199254740993')).toBe(-9007199254740993n);

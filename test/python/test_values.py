@@ -1,6 +1,7 @@
-"""Seeded values keep their digits on their way through the JavaScript client."""
+"""Seeded values keep their values on their way through the JavaScript client."""
 
 import random
+from decimal import Decimal
 
 from support.calls import create_topic
 from support.processes import run_typescript
@@ -19,6 +20,19 @@ ECHO = """
       }, { onCompleted: () => --left === 0 && resolve() });
     });
     await client.drain();
+"""
+
+#: Doubles each integer by its value, and appends it as a bigint.
+DOUBLE = """
+    import { connect, json } from './src/client/index.ts';
+    const [url, from, to] = process.argv.slice(2);
+    const client = await connect(url);
+    const doubled = [];
+    for await (const { value } of client.topic(from, json()).subscribe({ from: 'earliest', to: 'tail' })) {
+      doubled.push({ value: BigInt(value) * 2n });
+    }
+    await client.topic(to, json()).appendBatch(doubled);
+    await client.close();
 """
 
 
@@ -48,3 +62,15 @@ def test_values_return_unchanged_from_a_javascript_worker(node, client):
     assert [queue.result(job) for job in jobs] == [[value, value] for value in values]
     copies = client.read(f"{name}-copies", follow=False)
     assert sorted((record.value for record in copies), key=lambda value: value[1]) == values
+
+
+def test_javascript_computes_with_the_values_of_long_integers(node, client):
+    source = random.Random(20270110)
+    near = [2**bits + by for bits in (52, 53, 54, 63, 64) for by in range(-3, 4)]
+    # A float with another value prints these digits.
+    printed = [int(Decimal(repr(float(source.getrandbits(bits))))) for bits in range(54, 70) for _ in range(20)]
+    integers = [sign * size for size in near + printed for sign in (1, -1)]
+    given, doubled = create_topic(client), create_topic(client)
+    client.append_batch(given, integers)
+    run_typescript(DOUBLE, f"127.0.0.1:{node.ports['n1']}", given, doubled)
+    assert [record.value for record in client.read(doubled, follow=False)] == [2 * each for each in integers]

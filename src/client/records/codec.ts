@@ -2,7 +2,7 @@
  * Codecs convert the values and keys of an application to bytes and back. Three are built in; applications can define
  * others. The client wraps their errors, and adds topic, partition and offset.
  */
-import { losslessJson, parseExact, type RecordHeader, shown, textProblem } from '../../protocol/index.ts';
+import { LogError, losslessJson, parseExact, type RecordHeader, shown, textProblem } from '../../protocol/index.ts';
 import { checkWithJson } from './json-check.ts';
 import { checkSchema, outputOf, type SchemaInput, type SchemaOutput, type StandardSchema } from './schema.ts';
 
@@ -75,7 +75,7 @@ export const utf8: Codec<string, string> = {
 /**
  * Returns a codec for JSON values with string keys. Without a schema, their type is not checked. A value without
  * bytes, such as that of a tombstone, is read as undefined. A value that JSON would lose, such as a Set or NaN, is
- * refused. An integer whose digits a number would change is read as a bigint.
+ * refused. An integer of 2^53 or more, whatever its sign, is read as a bigint.
  */
 export function json<T = unknown>(): Codec<T, string>;
 /**
@@ -117,7 +117,8 @@ const JSON_CODEC: Codec<unknown, string> = {
   decodeValue(value) {
     try {
       return value.length === 0 ? undefined : parseExact(JSON_DECODER.decode(value));
-    } catch {
+    } catch (error) {
+      if (LogError.is(error)) throw error;
       // The parser's own message would quote the value.
       throw new TypeError('the value is not JSON in UTF-8.');
     }

@@ -3,8 +3,9 @@ import { losslessJson, parseExact } from '../../protocol/index.ts';
 import { isPromise, outputOf, SchemaError, type StandardSchema } from './schema.ts';
 
 const JSON_MISFIT =
-  'readers would reject the value, because JSON has no type such as Date, and a small bigint is read as a number. ' +
-  'Make the schema accept the JSON form, for example with z.coerce.date(). Its JSON does not fit the schema';
+  'readers would reject the value, because JSON has no type such as Date, and an integer is read as a number ' +
+  'below 2^53, and as a bigint from there on. Make the schema accept the JSON form, for example with ' +
+  'z.coerce.date() or z.coerce.bigint(). Its JSON does not fit the schema';
 
 /** @throws SchemaError, or rejects with it if the schema is asynchronous. */
 export function checkWithJson(schema: StandardSchema, value: unknown): unknown {
@@ -25,7 +26,7 @@ function expectNoIssues({ issues }: { readonly issues?: SchemaError['issues'] | 
 
 /** Whether readers certainly get an equal value, as for most values: then one validation is enough. */
 function survivesJson(value: unknown): boolean {
-  if (typeof value === 'number') return Number.isFinite(value) && !Object.is(value, -0);
+  if (typeof value === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER && !Object.is(value, -0);
   if (typeof value !== 'object' || value === null)
     return value === null || ['string', 'boolean'].includes(typeof value);
   if ('toJSON' in value) return false;

@@ -65,7 +65,9 @@ function parse(bytes: Uint8Array): { readonly text: string; readonly value: unkn
  * @param literals `stored` with the source text of each number in its place.
  */
 function encode(sent: unknown, stored: unknown, literals: unknown): string {
-  if (typeof sent === 'number' && sent === stored) return literals as string;
+  // A large number of the application is a bigint with the same digits here.
+  const isNumeric = typeof sent === 'number' || typeof sent === 'bigint';
+  if (isNumeric && typeof stored === 'number' && String(sent) === String(stored)) return literals as string;
   // In an array of another length, the same index may be another item.
   if (!isObject(sent) || !isObject(stored) || lengthOf(sent) !== lengthOf(stored)) return stringifyExact(sent);
   const field = (key: string): string => encode(sent[key], stored[key], (literals as typeof stored)[key]);
