@@ -10,8 +10,9 @@ export async function replicatedMap(client, name) {
   const topic = client.topic(name, json());
 
   async function read(stream) {
+    // Only the last value counts, so the fold does not need the trimmed ones.
     const step = ({ count }, value) => ({ value, count: count + 1 });
-    const { state, version, etag } = await stream.fold(step, { value: undefined, count: 0 });
+    const { state, version, etag } = await stream.fold(step, { value: undefined, count: 0 }, { complete: false });
     if (state.count > OLD_VALUES_MAX) await stream.trim(version);
     return { value: state.value, etag };
   }

@@ -181,6 +181,8 @@ export interface ErrorDetails {
   readonly line?: number;
   /** The offset of the stream's last record; absent if the stream does not exist. */
   readonly version?: number;
+  /** The stream's current etag, or `'new'` if the stream does not exist. */
+  readonly etag?: string;
   /** The zero-based indexes of the refused records, such as `0,4`. */
   readonly records?: string;
   /** Replaces `records` in a refusal that precedes the check for duplicates. Clients and HTTP show it as `records`. */

@@ -31,6 +31,13 @@ export function versionIn(condition: number | Etag): number {
   return typeof condition === 'number' ? condition : Number(condition.split('-')[1]);
 }
 
+/** @param version Undefined if there is no such stream. */
+export function streamConflict(stream: string, version: number | undefined, etag: string): LogError {
+  const name = JSON.stringify(stream);
+  const what = version === undefined ? `There is no stream ${name}.` : `Stream ${name} has version ${version}.`;
+  return new LogError('VERSION_CONFLICT', what, { details: { ...(version !== undefined && { version }), etag } });
+}
+
 /** Adds the cause to a conflict whose stream has the version of the tag. Returns other errors unchanged. */
 export function withLostRecord<E>(error: E, conditions: readonly unknown[]): E | LogError {
   if (!LogError.is(error) || error.code !== 'VERSION_CONFLICT') return error;

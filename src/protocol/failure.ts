@@ -37,6 +37,7 @@ export const DETAIL_TYPES: { readonly [Name in keyof Required<ErrorDetails>]: 's
   group: 'string',
   owner: 'string',
   version: 'number',
+  etag: 'string',
   records: 'string',
   refusedRecords: 'string',
   job: 'string',

@@ -1,19 +1,18 @@
 /**
- * Finds the first page of a fold, for clients and HTTP. A complete fold gets every record that the stream's owner has
- * not removed, or fails.
+ * Finds the first page of a fold, for clients and HTTP. A complete fold gets every record of its stream that its
+ * snapshot lacks, or fails. A stream that was trimmed therefore needs a snapshot.
  *
  * Retention removes a prefix of the partition, and leaves no trace of the streams that it had. A stream that looks new
  * may be years old. So only these facts count, and without one the stream may be incomplete:
  *
  *   - nothing was ever removed from the partition;
  *   - only `trimDeleted` has trimmed the topic;
- *   - the stream was trimmed to an offset that the partition still has;
  *   - the partition still has the marker that created the stream, or that deleted its predecessor.
  *
  * A snapshot is only a cache. Nodes forget deletions, so a snapshot counts only if the stream still has the snapshot's
  * last record, or was trimmed exactly up to it. Otherwise the fold starts again.
  */
-import type { CursorParts } from './cursor.ts';
+import { type CursorParts, isPartOfStream } from './cursor.ts';
 import { LogError } from './errors.ts';
 import type { SeenLog } from './messages.ts';
 import type { DecodedRecord } from './records.ts';
@@ -89,7 +88,8 @@ export async function beginFold<Page extends FoldPage>(
   isComplete: boolean,
 ): Promise<FoldStart<Page>> {
   const position = snapshot?.get(log.partition);
-  const resumed = position === undefined || position.offset === 0 ? undefined : await pageAfter(log, position);
+  const mayResume = position !== undefined && position.offset > 0 && isPartOfStream(position, log.stream);
+  const resumed = mayResume ? await pageAfter(log, position) : undefined;
   if (resumed !== undefined) return { page: resumed, isResumed: true };
   const page = await log.page(undefined);
   if (isComplete && page.earliest > 0) await expectWhole(log, page, snapshot !== undefined);
@@ -117,10 +117,7 @@ function unlessGone(error: unknown): undefined {
   throw error;
 }
 
-/**
- * The log is asked after the first page was read. A later removal can only make the answer stricter.
- * @param hadSnapshot The caller has relied on a snapshot, so it also needs the records that trim() has removed.
- */
+/** The log is asked after the first page was read. A later removal can only make the answer stricter. */
 async function expectWhole(log: FoldLog<FoldPage>, page: FoldPage, hadSnapshot: boolean): Promise<void> {
   const { topic, partition, stream } = log;
   const { earliest, fromOffset } = page;
@@ -131,10 +128,13 @@ async function expectWhole(log: FoldLog<FoldPage>, page: FoldPage, hadSnapshot: 
     const next = await log.peek({ offset: earliest, seen: page.seen });
     return (next.first()?.offset ?? Infinity) <= fromOffset && ['create', 'delete'].includes(markerIn(next) ?? '');
   };
-  const mayBeTrimmed = first !== undefined && (earliest > start || fromOffset === earliest);
-  if (hadSnapshot && mayBeTrimmed && !(await beginsInLog())) {
-    const what = `The snapshot of stream "${stream}" is outdated, and the stream is trimmed below offset ${earliest}.`;
-    throw new LogError('TRIMMED', `${what} Fold from the snapshot that was saved before that trim.`, { details });
+  // `trimDeleted` stops below the start of a trimmed stream, but releases up to 0.12.0 could stop exactly there.
+  const mayBeTrimmed = first !== undefined && (earliest > start || (hadSnapshot && fromOffset === earliest));
+  if (mayBeTrimmed && !(await beginsInLog())) {
+    const snapshot = hadSnapshot ? 'its snapshot is outdated' : 'the fold has no snapshot';
+    const what = `Stream "${stream}" is trimmed below offset ${earliest}, and ${snapshot}.`;
+    const remedy = 'Fold from the snapshot that was saved before that trim, or set complete to false.';
+    throw new LogError('TRIMMED', `${what} ${remedy}`, { details });
   }
   if (start === 0) return;
   // A node has written the marker before relocated records, and has copied only what retention had left.

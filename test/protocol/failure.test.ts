@@ -66,6 +66,7 @@ describe('an error between processes', () => {
       group: 'billing',
       owner: 'c1',
       version: 14,
+      etag: '7-14',
       resumeOffset: 5,
       resumeFrom: '0.5.2.9f2c41d0-7',
       job: '7-0-1042',

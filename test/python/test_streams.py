@@ -1,7 +1,10 @@
 """Streams and their versions."""
 
+import copy
 import itertools
 import operator
+import pickle
+import random
 
 import pytest
 
@@ -213,6 +216,66 @@ def test_a_fold_protects_its_first_state_and_refuses_an_async_step(client, topic
         stream.fold(step, initial)
     with fails_with("INVALID"):
         stream.fold(operator.iadd, (value for value in initial))
+
+
+def test_a_fold_equals_a_replay_whatever_commands_do_with_their_states(client, topic):
+    source = random.Random(20270110)
+    empty = {"items": []}
+    histories = {name: [] for name in "abc"}
+    snapshots = [None]
+    caches = [lambda folded: folded, copy.copy, copy.deepcopy, lambda folded: pickle.loads(pickle.dumps(folded))]
+
+    def evolve(cart, item):
+        cart["items"].append(item)
+        return cart
+
+    for _ in range(100):
+        name, history = source.choice(list(histories.items()))
+        stream = client.stream(topic, name)
+        folded = stream.fold(evolve, source.choice([empty, lambda: empty]), from_=source.choice(snapshots[-4:]))
+        assert folded.state == {"items": history}
+        items = [source.randrange(100) for _ in range(source.randrange(3))]
+        folded.state["items"] += items
+        snapshots.append(source.choice(caches)(folded))
+        if source.random() < 0.7:
+            stream.append_batch(items, if_version=folded.etag)
+            history += items
+        elif history and source.random() < 0.3:
+            stream.delete(if_version=folded.etag)
+            history.clear()
+    assert empty == {"items": []}
+
+
+def test_a_fold_of_a_trimmed_stream_needs_its_snapshot(client, topic):
+    stream = client.stream(topic, "sum")
+    stream.append(1)
+    snapshot = stream.fold(operator.add, 0)
+    client.request("POST", f"/v1/topics/{topic}/streams/sum/trim", {"before": stream.append(2).version})
+    with fails_with("TRIMMED"):
+        stream.fold(operator.add, 0)
+    assert stream.fold(operator.add, 0, from_=snapshot).state == 3
+    assert stream.fold(operator.add, 0, complete=False).state == 2
+
+
+def test_an_empty_batch_only_checks_its_condition(client, topic):
+    stream = client.stream(topic, "cart")
+    assert stream.append_batch([], if_version="new").etag == "new"
+    ack = stream.append(1)
+    assert stream.append_batch([]).count == 0
+    assert stream.append_batch(iter([]), if_version=ack.etag).version == ack.version == stream.version()
+    with fails_with("VERSION_CONFLICT") as raised:
+        stream.append_batch([], if_version="new")
+    assert raised.value.details["etag"] == ack.etag
+
+
+def test_a_stream_refuses_the_cursor_of_another_stream(client):
+    topic = create_topic(client, streams=True)
+    ann, bob = client.stream(topic, "ann"), client.stream(topic, "bob")
+    bob.append(1)
+    ann.append(2)
+    [record] = ann.read(follow=False)
+    with fails_with("STALE_TOKEN"):
+        values(bob.read(from_=record.cursor, follow=False))
 
 
 def test_the_last_records_are_read(client, topic):

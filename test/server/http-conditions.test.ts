@@ -40,6 +40,15 @@ const producer = (sequence: number, epoch = 0): Headers => ({
   'producer-seq': String(sequence),
 });
 
+test("a response with a stream's ETag forbids the compression that would weaken it", async () => {
+  const at = newStream();
+  for (const { headers } of [await send(`POST ${at}`, {}, 'a'), await send(`HEAD ${at}`)]) {
+    expect(headers.get('etag')).toMatch(/^"\d+-\d+"$/);
+    expect(headers.get('cache-control')).toContain('no-transform');
+    expect(headers.get('content-encoding')).toBe('identity');
+  }
+});
+
 describe.each([
   ['delete', 'DELETE', '', 204],
   ['close', 'POST', '/close', 200],

@@ -2,7 +2,7 @@
 import { type IncomingMessage, request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { encodeRecordBatch, LogError } from '../../src/protocol/index.ts';
+import { encodeRecordBatch, formatCursor, LogError, parseCursor, streamHashOf } from '../../src/protocol/index.ts';
 import { closeAll, closeLater } from './support/closing.ts';
 import { append, call, expectProblem, listener, openUsual } from './support/test-http.ts';
 import { openListener } from './support/test-listener.ts';
@@ -302,7 +302,8 @@ test("the position of an idle stream's client advances, so that retention does n
   [topic.tail, own.broker.restsAt] = [10, 10];
   world.time.advance(15_000);
   // No event, but EventSource sends it as Last-Event-ID when it connects again.
-  await until('an id', () => stream.text.endsWith(`\n\nid: ${idAt(10)}\n\n`));
+  const id = formatCursor([[0, { ...parseCursor(idAt(10)).get(0)!, streamHash: streamHashOf('s') }]]);
+  await until('an id', () => stream.text.endsWith(`\n\nid: ${id}\n\n`));
   own.broker.isStranded = true;
   world.time.advance(15_000);
   await until('the end', () => stream.isOver);

@@ -1,4 +1,8 @@
-/** What fold() needs besides the rules in protocol/fold-start.ts. */
+/**
+ * What fold() needs besides the rules in protocol/fold-start.ts.
+ *
+ * Invariant: a step, and the caller of fold(), may change their state in place. No other fold starts at that object.
+ */
 import { keepsLiveRecords } from '../../protocol/fold-start.ts';
 import { type CursorParts, kindOf, LogError, parseCursor, shown, type TopicInfo } from '../../protocol/index.ts';
 import { isPromise } from '../records/schema.ts';
@@ -6,11 +10,18 @@ import { copyOfState } from './state-copy.ts';
 
 /** For each partition of a cached topic, the highest start that is known to be the work of `trimDeleted` alone. */
 const CONFIRMED_STARTS = new WeakMap<TopicInfo, number[]>();
+/** Private copies of the results of folds, by the result and by its state, which a caller may put into another object. */
+const ORIGINALS = new WeakMap<object, Snapshot<unknown>>();
+
+interface Snapshot<S> {
+  readonly state: S;
+  readonly cursor?: string | undefined;
+}
 
 /** Returns the position of the option `from`, or undefined if it reflects no record. @throws LogError INVALID */
 export function snapshotCursorOf(from: unknown): CursorParts | undefined {
-  if (from === undefined) return undefined;
-  const { version, cursor } = (from ?? {}) as { readonly version?: unknown; readonly cursor?: unknown };
+  if (from === undefined || from === null) return undefined;
+  const { version, cursor } = from as { readonly version?: unknown; readonly cursor?: unknown };
   if (version === 'new') return undefined;
   if (typeof version !== 'number' || typeof cursor !== 'string') {
     const what = 'from is an earlier result of fold(), with its state, version and cursor';
@@ -21,27 +32,49 @@ export function snapshotCursorOf(from: unknown): CursorParts | undefined {
   throw new LogError('INVALID', `The cursor of the snapshot does not belong to its version ${version}.`);
 }
 
-/** Returns a copy of a snapshot's state, which other folds may use too. @throws LogError INVALID */
-export function resumedState<S>(state: S): S {
+/** Returns a result that stays a correct snapshot, also as JSON, when its caller changes the state. */
+export function asSnapshot<Result extends Snapshot<unknown>>(result: Result): Result {
+  const { state } = result;
+  const original = { ...result, state: copyOfState(state) };
+  ORIGINALS.set(result, original);
+  if (typeof state === 'object' && state !== null) ORIGINALS.set(state, original);
+  return Object.defineProperty(result, 'toJSON', { value: () => original });
+}
+
+/** Returns a copy of the state that the snapshot had at its cursor. @throws LogError INVALID */
+export function resumedState<S>(snapshot: Snapshot<S>): S {
+  const original = ORIGINALS.get(snapshot) ?? ORIGINALS.get(snapshot.state as object);
+  const state = (original?.cursor === snapshot.cursor ? original! : snapshot).state as S;
   if (state === undefined) {
     throw new LogError('INVALID', 'The snapshot has no state. Keep the whole result of fold(). Use null for no value.');
   }
+  return unshared(state, 'The state of the snapshot', 'Use plain data');
+}
+
+/** Returns a copy of `initial`, or of the result of that function. @throws LogError INVALID */
+export function initialState<S>(initial: S | (() => S)): S {
+  if (typeof initial === 'function') return copyOfState(expectState((initial as () => S)(), 'initial function'));
+  return unshared(initial, 'The initial state', 'Pass a function that creates the state');
+}
+
+/** Returns a copy that shares only immutable objects with the state. @throws LogError INVALID */
+function unshared<S>(state: S, subject: string, remedy: string): S {
   return copyOfState(state, (kept) => {
     if (Object.isFrozen(kept) || kindOf(kept).startsWith('Temporal.')) return;
-    throw new LogError(
-      'INVALID',
-      'The state of the snapshot has an object with a class or methods, which fold() cannot copy. ' +
-        'Use plain data, or freeze that object if no step changes it.',
-    );
+    const what = `${subject} has an object with a class or methods, which fold() cannot copy.`;
+    throw new LogError('INVALID', `${what} ${remedy}, or freeze that object if no step changes it.`);
   });
 }
 
-/** Returns the result of a step. @throws LogError INVALID */
-export function expectState<S>(result: S): S {
+/** Returns the result of a function that fold() has called. @throws LogError INVALID */
+export function expectState<S>(result: S, source: 'step' | 'initial function'): S {
   if (!isPromise(result)) return result;
   // The refusal reports the mistake. A later rejection must not end the process.
   Promise.resolve(result).catch(() => undefined);
-  throw new LogError('INVALID', 'The step of fold() returned a promise. Make it synchronous, or loop over read().');
+  throw new LogError(
+    'INVALID',
+    `The ${source} of fold() returned a promise. Make it synchronous, or loop over read().`,
+  );
 }
 
 /** See FoldLog. The topic is described once for each trim, instead of once for each fold. */

@@ -1,5 +1,5 @@
 /**
- * Copies the state at which a fold starts, so that a step may change it in place.
+ * Copies the state of a fold, so that a step or a command may change it in place.
  *
  * Invariant: the copy shares no object with the original, except those that were passed to `onKept`. Unlike
  * structuredClone(), it never turns an instance of a class into a plain object.
@@ -8,6 +8,7 @@ import { isPlainObject, kindOf } from '../../protocol/index.ts';
 
 /** @param onKept Called for each object that cannot be copied, because it may have private fields or closures. */
 export function copyOfState<S>(state: S, onKept?: (kept: object) => void): S {
+  if (typeof state !== 'object' || state === null) return state;
   const copies = new Map<object, object>();
   const copyOf = (value: unknown): unknown => {
     if (typeof value !== 'object' || value === null) return value;

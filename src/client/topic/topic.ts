@@ -73,7 +73,7 @@ export interface ReadOptions {
   /** The partition to read. A topic with several partitions needs it, unless `token` implies it. */
   readonly partition?: number;
   /** Where to start. Default: `'earliest'`. */
-  readonly from?: StartAt | Cursor | undefined;
+  readonly from?: StartAt | Cursor | null | undefined;
   /** Where to end. A read that ends at a time waits no longer than until then. */
   readonly to?: EndAt;
   /** The approximate size limit. At least one batch is read if there is one. Default: 1 MiB. */

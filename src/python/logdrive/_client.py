@@ -69,7 +69,7 @@ class Stream(BaseStream):
         headers: Headers | None = None,
         close: bool = False,
     ) -> StreamAck:
-        """Append all of the values or none. The options are those of `append`."""
+        """Append all of the values or none. The options are those of `append`. No values only check `if_version`."""
         return run(self._append(values, if_version, headers, close))
 
     def read(
@@ -94,7 +94,7 @@ class Stream(BaseStream):
     def fold[State](
         self,
         step: Callable[[State, Any], State],
-        initial: State,
+        initial: State | Callable[[], State],
         *,
         from_: Folded[State] | None = None,
         complete: bool = True,
@@ -103,9 +103,9 @@ class Stream(BaseStream):
 
         Args:
             step: Returns the next state from a state and a value.
-            initial: The state of a stream without records.
+            initial: The state of a stream without records, which is copied, or a function that creates it.
             from_: A snapshot, which is an earlier result. The fold starts at `initial` if the snapshot is outdated.
-            complete: Fail if the topic has a retention limit, or if the stream may have lost records.
+            complete: Fail if the topic has a retention limit, or if records that the snapshot lacks may be gone.
         """
         fold = self._fold(step, initial, from_, complete)
         while not fold.is_at_end:

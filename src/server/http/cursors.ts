@@ -27,14 +27,15 @@ export interface Reached {
   readonly offset: number;
   readonly stamp: ReadStamp;
   readonly beganAtMs?: number | undefined;
+  readonly streamHash?: number | undefined;
 }
 
 /** The cursor after a response. It keeps the other partitions of the request's cursor. */
 export function cursorAfter(from: CursorParts | undefined, reached: readonly Reached[]): string {
   const parts = new Map(from);
-  for (const { partition, offset, stamp, beganAtMs } of reached) {
+  for (const { partition, offset, stamp, beganAtMs, streamHash } of reached) {
     const seen = seenIn(stamp);
-    if (seen !== undefined) parts.set(partition, { offset, seen, beganAtMs });
+    if (seen !== undefined) parts.set(partition, { offset, seen, beganAtMs, streamHash });
   }
   return formatCursor(parts);
 }

@@ -2,12 +2,17 @@
 import { type Fields, LogError } from '../../protocol/index.ts';
 import { problemOf } from './problem.ts';
 
+/** Keeps proxies from compressing a response. */
+export const UNTRANSFORMED: Readonly<Record<string, string>> = {
+  'cache-control': 'no-store, no-transform',
+  // nginx and older versions of Caddy, such as Debian's, compress in spite of that.
+  'content-encoding': 'identity',
+};
+
 /** Proxies gather a response to compress it, and nginx gathers any. A header for each switches that off. */
 export const EVENT_HEADERS: Readonly<Record<string, string>> = {
   'content-type': 'text/event-stream',
-  'cache-control': 'no-store, no-transform',
-  // Older versions of Caddy, such as Debian's, compress in spite of that.
-  'content-encoding': 'identity',
+  ...UNTRANSFORMED,
   'x-accel-buffering': 'no',
 };
 

@@ -23,6 +23,7 @@ import {
   parseCursor,
   partitionOfKey,
   seenIn,
+  streamHashOf,
 } from '../../protocol/index.ts';
 import { etagIn } from '../../protocol/lineage.ts';
 import { keyOf, type StreamNames } from './key-stream.ts';
@@ -67,7 +68,7 @@ export async function readFoldPage(
   const show = (page: Page, start: Pick<FoldAnswer, 'isResumed' | 'version'>): Promise<string> =>
     turns.run(undefined, () => JSON.stringify(answerOf(log, page, start)));
   if (!isFirst) {
-    checkStreamCursor(cursor, names.topic, partition);
+    checkStreamCursor(cursor, names, partition);
     return await show(await log.page(cursor!.get(partition)), {});
   }
   if (isComplete) expectFoldable(names.topic, retention);
@@ -124,7 +125,8 @@ function answerOf(
       version = isDeleted ? 'new' : marker === 'clear' ? firstLeftBy(record) - 1 : record.offset;
     }
   }
-  const cursorAt = (offset: number): string => formatCursor([[partition, { offset, seen: seen! }]]);
+  const streamHash = streamHashOf(stream);
+  const cursorAt = (offset: number): string => formatCursor([[partition, { offset, seen: seen!, streamHash }]]);
   return {
     records,
     isResumed: start.isResumed,

@@ -27,6 +27,7 @@ import {
   STREAM_NAME_BYTES_MAX,
   type StreamRight,
   startAtCursor,
+  streamHashOf,
   type VersionOrEtag,
   WAIT_MS_MAX,
   withResumeCursor,
@@ -35,6 +36,7 @@ import { etagIn } from '../../protocol/lineage.ts';
 import { untilFirst } from '../durable-streams/stream.ts';
 import { appendBatch, type BatchDependencies, checkRecord, encode, recordsOfJson } from './append.ts';
 import { cursorAfter, cursorOf } from './cursors.ts';
+import { UNTRANSFORMED } from './events.ts';
 import { type Preconditions, unquoted } from './preconditions.ts';
 import { type ReadDependencies, recordsOrFault, type ShownRecord, shownRecord } from './read.ts';
 import { type EventsOptions, eventsMemory, type Followed, RecordEvents } from './record-events.ts';
@@ -86,6 +88,11 @@ interface StreamPage {
 }
 
 const MARKER = Buffer.from('close');
+
+/** A proxy that compresses a response weakens its ETag, which If-Match then cannot use. */
+export function etagHeaders(etag: string): Readonly<Record<string, string>> {
+  return { ...UNTRANSFORMED, etag: `"${etag}"` };
+}
 
 /** The condition of an append: If-Match with an entity tag or a bare version, or If-None-Match: *. */
 export function wantedVersion(
@@ -212,9 +219,8 @@ export async function readOneStream(
   return await turns.run(undefined, () => {
     const { isDeleted, ...page } = pageOf(result, after, { limit, before: lastRecords?.before }, show);
     const unmoved = result.batches.length === 0 ? result.nextOffset : result.fromOffset;
-    const cursor = cursorAfter(undefined, [
-      { partition, offset: page.after === null ? unmoved : page.after + 1, stamp: result },
-    ]);
+    const offset = page.after === null ? unmoved : page.after + 1;
+    const cursor = cursorAfter(undefined, [{ partition, offset, stamp: result, streamHash: streamHashOf(stream) }]);
     // Only a cursor names one stream. An offset could belong to any stream that has had this name.
     return { body: JSON.stringify({ ...page, ...(query.from !== undefined && { isDeleted }), cursor }), cursor };
   });
@@ -279,9 +285,10 @@ export async function followStream(
       after !== undefined &&
       ((await isClosedAt(broker, names, after)) || (isResumed && (await isDeletedAt(broker, names, partition, after))));
     if (!isOver) {
+      const streamHash = streamHashOf(stream);
       return new StreamEvents(
         dependencies,
-        [{ partition, reader, memory, next: reader.position, end: Number.POSITIVE_INFINITY }],
+        [{ partition, reader, memory, streamHash, next: reader.position, end: Number.POSITIVE_INFINITY }],
         options,
         from.start.kind === 'latest',
       );
@@ -379,13 +386,13 @@ async function startOfLast(broker: BrokerApi, names: StreamNames, wanted: LastRe
 
 /** Where a read starts. `after` is the last offset that the client has passed. */
 function startIn(
-  { topic }: StreamNames,
+  names: StreamNames,
   partition: number,
   saved: CursorParts | undefined,
   query: Fields,
 ): ReturnType<typeof startAtCursor> & { readonly after?: number } {
   if (saved !== undefined) {
-    checkStreamCursor(saved, topic, partition);
+    checkStreamCursor(saved, names, partition);
     const { offset } = saved.get(partition)!;
     return { ...startAtCursor(saved, partition), ...(offset > 0 && { after: offset - 1 }) };
   }

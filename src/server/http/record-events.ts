@@ -58,6 +58,8 @@ export interface Followed {
   next: number;
   /** Nothing at or past it is sent; Infinity: there is no end, or it is not known yet. */
   end: number;
+  /** Present if the reader follows one stream. */
+  readonly streamHash?: number | undefined;
   /** Present if missed deletions end the events. `beganAtMs` is unknown if the client has resumed without it. */
   readonly deletions?: { readonly topic: string; readonly beganAtMs: number | undefined } | undefined;
 }
@@ -135,6 +137,7 @@ export abstract class RecordEvents extends Readable {
       offset: offsetOf(one),
       stamp: one.reader.stamp(),
       beganAtMs: beginningOf(one),
+      streamHash: one.streamHash,
     }));
     return cursorAfter(this.#options.cursor, reached);
   }

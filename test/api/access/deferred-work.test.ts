@@ -74,7 +74,7 @@ describe('a scheduled record', () => {
       { topic: client.topic('chats', utf8), key: 'bills', value: 'bill' },
     );
   const states = (client: Client) => client.topic('.schedules', json<ScheduleState>()).stream('billing');
-  const idOf = async (client: Client) => (await states(client).fold((_, { id }) => id, '')).state;
+  const idOf = async (client: Client) => (await states(client).fold((_, { id }) => id, '', { complete: false })).state;
 
   test.each([false, true])('is appended once by users with stream permissions (older state: %s)', async (isOlder) => {
     if (isOlder) await (await root.schedule('billing', { everyMs: HOUR_MS }, () => undefined)).stop();

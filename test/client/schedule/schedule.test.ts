@@ -48,7 +48,7 @@ async function listed(): Promise<ScheduleInfo[]> {
 const info = async (): Promise<ScheduleInfo> => (await listed())[0]!;
 const states = () => client.topic('.schedules', json<ScheduleState>()).stream('s');
 const lastState = async (): Promise<ScheduleState> =>
-  (await states().fold((_, state) => state, undefined as unknown as ScheduleState)).state;
+  (await states().fold((_, state) => state, undefined as unknown as ScheduleState, { complete: false })).state;
 const tails = async (): Promise<number[]> =>
   (await client.admin.describeTopic('jobs')).partitions.map(({ tail }) => tail);
 
@@ -164,7 +164,9 @@ describe('a record', () => {
     const schedule = await client.schedule('s', HOURLY, { ...RECORD, key: 'invoices' });
     await broker.advance(HOUR_MS);
     await schedule.stop();
-    const { state: history } = await states().fold((all, state) => [...all, state], [] as ScheduleState[]);
+    const { state: history } = await states().fold((all, state) => [...all, state], [] as ScheduleState[], {
+      complete: false,
+    });
     await states().append(history.find(({ target }) => target !== undefined)!);
   }
 

@@ -8,6 +8,7 @@ import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 const DAY_MS = 86_400_000;
 
 interface Scene {
+  readonly broker: TestBroker;
   readonly account: Stream<number>;
   /** Removes all records so far, of all streams. */
   expire(): Promise<void>;
@@ -19,7 +20,52 @@ type Row = readonly [name: string, expected: readonly number[] | 'TRIMMED', hist
 const ROWS: readonly Row[] = [
   ['is new', [], async () => undefined],
   ['has lost nothing', [1, 2], ({ account }) => account.appendBatch([1, 2])],
-  ['was trimmed by its owner', [2], async ({ account }) => account.trim((await account.appendBatch([1, 2])).offset!)],
+  [
+    'was trimmed by its owner',
+    'TRIMMED',
+    async ({ account }) => account.trim((await account.appendBatch([1, 2])).offset!),
+  ],
+  ['was trimmed entirely', 'TRIMMED', async ({ account }) => account.trim((await account.append(1)).offset! + 1)],
+  [
+    'was trimmed and deleted, and began again',
+    [3],
+    async ({ account }) => {
+      await account.trim((await account.appendBatch([1, 2])).offset!);
+      await account.delete();
+      await account.append(3);
+    },
+  ],
+  [
+    'began again days after its trim and its deletion',
+    [3],
+    async ({ account, broker }) => {
+      await account.trim((await account.appendBatch([1, 2])).offset!);
+      await account.delete();
+      await broker.advance(5 * DAY_MS);
+      await account.append(3);
+    },
+  ],
+  [
+    'began again after its trim and its deletion, days ago',
+    [3, 4],
+    async ({ account, broker }) => {
+      await account.trim((await account.appendBatch([1, 2])).offset!);
+      await account.delete();
+      await account.append(3);
+      await broker.advance(5 * DAY_MS);
+      await account.append(4);
+    },
+  ],
+  [
+    'was trimmed days ago',
+    'TRIMMED',
+    async ({ account, broker }) => {
+      await account.append(1);
+      await account.delete();
+      await account.trim((await account.appendBatch([2, 3])).offset!);
+      await broker.advance(5 * DAY_MS);
+    },
+  ],
   [
     'has lost its start',
     'TRIMMED',
@@ -48,7 +94,7 @@ const ROWS: readonly Row[] = [
   ],
   [
     'was trimmed after the loss',
-    [3],
+    'TRIMMED',
     async ({ account, expire }) => {
       await account.append(1);
       await expire();
@@ -124,7 +170,7 @@ describe('a complete fold of a stream that', () => {
         .topic('accounts')
         .stream('account')
         .append(new Uint8Array(0), { headers: { [MARKER_HEADER]: marker } });
-    await history({ account, expire, mark });
+    await history({ broker, account, expire, mark });
     const visitor = (await visitorOf(broker)).topic('accounts', json<number>()).stream('account');
     const fold = (stream: Stream<number>): Promise<unknown> =>
       stream

@@ -8,7 +8,8 @@ const CONFLICT = { code: 'VERSION_CONFLICT', outcome: 'none' };
 const DAY_MS = 86_400_000;
 
 const streamOf = (client: Client, name = 'show-1'): Stream<string> => client.topic('shows', utf8).stream(name);
-const fold = (stream: Stream<string>) => stream.fold((all: readonly string[], value) => [...all, value], []);
+const fold = (stream: Stream<string>) =>
+  stream.fold((all: readonly string[], value) => [...all, value], [], { complete: false });
 
 /** The backup lacks Ann's hold, and Bob's hold has its offset. The stream `quiet` has lost nothing. */
 async function restored(scene: Scene) {

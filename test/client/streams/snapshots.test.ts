@@ -11,14 +11,15 @@ let client: Client;
 let names = 0;
 
 beforeAll(async () => {
-  broker = await testBroker({ nodes: 3 });
+  broker = await testBroker({ nodes: 3, listen: true });
   client = broker.client();
   await client.admin.createTopic({ name: 'shows', streams: true, partitions: 2 });
 });
 afterAll(() => broker.stop());
 
 const newStream = (): Stream<string> => client.topic('shows', utf8).stream(`show ${names++}`);
-const fold = (stream: Stream<string>, from?: Folded<string>) => stream.fold((all, value) => all + value, '', { from });
+const fold = (stream: Stream<string>, from?: Folded<string> | null) =>
+  stream.fold((all, value) => all + value, '', { from });
 
 /** The state of the snapshot is in capitals, so a result shows whether the fold has used it. */
 async function snapshotOf(stream: Stream<string>): Promise<Folded<string>> {
@@ -48,7 +49,7 @@ describe('a fold from a snapshot', () => {
     await change(stream, from.version as number);
     if (expected === 'TRIMMED') return await expect(fold(stream, from)).rejects.toMatchObject({ code: expected });
     const folded = await fold(stream, from);
-    expect(folded).toEqual({ ...(await fold(stream)), state: expected });
+    expect(folded).toEqual({ ...(await stream.fold(() => '', '', { complete: false })), state: expected });
     expect(await fold(stream, folded)).toEqual(folded);
   });
 
@@ -74,13 +75,18 @@ describe('a fold from a snapshot', () => {
     for (const from of snapshots) expect((await fold(stream, from)).state).toBe('a');
   });
 
+  test('starts at `initial` if `from` is null', async () => {
+    const stream = newStream();
+    await stream.append('a');
+    expect((await fold(stream, null)).state).toBe('a');
+  });
+
   test('refuses what is no snapshot', async () => {
     const stream = newStream();
     await stream.append('a');
     const good = await snapshotOf(stream);
     const changes = [{ cursor: undefined }, { cursor: 'x' }, { version: 1e6 }, { version: `${good.version}` }];
     for (const from of [
-      null,
       good.cursor,
       {},
       { ...good, state: undefined },
@@ -140,11 +146,15 @@ describe('the step of a fold', () => {
     expect([state.last.next === state.first, state.first === first]).toEqual([true, false]);
   });
 
-  test('gets an object with a class or methods as it is, which a snapshot may have only if it is frozen', async () => {
+  test('gets an object with a class or methods only from a function, or if it is frozen', async () => {
     const stream = newStream();
     await stream.append('a');
-    const folded = await stream.fold((letters, value) => letters.add(value), new Letters());
+    const folded = await stream.fold(
+      (letters, value) => letters.add(value),
+      () => new Letters(),
+    );
     expect(folded.state.text).toBe('a');
+    await expect(newStream().fold((same) => same, new Letters())).rejects.toMatchObject(invalid('Pass a function'));
     const resume = (part: object) => stream.fold((same) => same, [{}], { from: { ...folded, state: [part] } });
     for (const part of [folded.state, { add: () => 1 }, new (class extends Map {})()]) {
       await expect(resume(part)).rejects.toMatchObject(invalid('cannot copy'));
@@ -158,11 +168,76 @@ describe('the step of a fold', () => {
     for (const step of [async () => 1, () => Promise.reject(new Error('late'))]) {
       await expect(stream.fold<unknown>(step, 0)).rejects.toMatchObject(invalid('returned a promise'));
     }
+    await expect(
+      stream.fold<unknown>(
+        () => 1,
+        async () => 0,
+      ),
+    ).rejects.toMatchObject(invalid('returned a promise'));
   });
 });
 
 test("the refusal of a malformed version names 'new'", async () => {
   await expect(newStream().append('a', { ifVersion: 'NEW' as never })).rejects.toThrow("or 'new'");
+});
+
+test('an empty batch appends nothing, and checks its condition', async () => {
+  const stream = newStream();
+  expect(await stream.appendBatch([], { ifVersion: 'new' })).toMatchObject({ offset: undefined, etag: 'new' });
+  const { offset, etag } = await stream.append('a');
+  expect(await stream.appendBatch([])).toMatchObject({ offset: undefined, etag: undefined, token: undefined });
+  expect(await stream.appendBatch([], { ifVersion: etag })).toMatchObject({ offset, etag, token: undefined });
+  const conflict = (details: object) => ({ code: 'VERSION_CONFLICT', details });
+  await expect(stream.appendBatch([], { ifVersion: 'new' })).rejects.toMatchObject(conflict({ version: offset, etag }));
+  await stream.delete();
+  await expect(stream.appendBatch([], { ifVersion: etag })).rejects.toMatchObject(conflict({ etag: 'new' }));
+});
+
+test('`from: null` is no `from`', async () => {
+  await client.admin.createTopic({ name: 'nulls', streams: true });
+  const topic = client.topic('nulls', utf8);
+  await topic.stream('a').append('x', { close: true });
+  const firstOf = async (records: AsyncIterable<{ readonly value: string }>): Promise<string | undefined> => {
+    for await (const { value } of records) return value;
+    return undefined;
+  };
+  for (const options of [{}, { follow: false }, { last: 1 }]) {
+    expect(await firstOf(topic.stream('a').read({ from: null, ...options }))).toBe('x');
+  }
+  expect((await topic.read({ from: null })).records[0]?.value).toBe('x');
+  expect(await firstOf(topic.subscribe({ group: 'nulls', from: null }))).toBe('x');
+  expect(await listOf(topic.subscribe({ from: null, to: 'tail' }))).toEqual(
+    await listOf(topic.subscribe({ to: 'tail' })),
+  );
+});
+
+test('a stream refuses the cursor of another stream, from the client and from HTTP', async () => {
+  await client.admin.createTopic({ name: 'neighbors', streams: true });
+  const topic = client.topic('neighbors', utf8);
+  const { origin } = new URL(broker.url!.split(',')[0]!.replace(/^ws/, 'http'));
+  const url = (name: string): string => `${origin}/v1/topics/neighbors/streams/${name}`;
+  const events = { accept: 'text/event-stream' };
+  const [ann, bob] = [topic.stream('ann'), topic.stream('bob')];
+  await bob.append('b');
+  await ann.append('a', { close: true });
+  const records = ann.read();
+  await listOf(records);
+  const cursors = [
+    records.cursor!,
+    (await fold(ann)).cursor!,
+    (await fetch(url('ann'))).headers.get('logdrive-cursor')!,
+    ((await (await fetch(`${url('ann')}/fold`)).json()) as { cursor: string }).cursor,
+    /^id: (.*)$/m.exec(await (await fetch(url('ann'), { headers: events })).text())![1]!,
+  ];
+  const refusal = { code: 'STALE_TOKEN', message: expect.stringContaining('another stream') };
+  for (const from of cursors) {
+    for (const follow of [false, true]) await expect(listOf(bob.read({ from, follow }))).rejects.toMatchObject(refusal);
+    for (const headers of [{}, events])
+      expect((await fetch(`${url('bob')}?from=${from}`, { headers })).status).toBe(412);
+    expect(await listOf(ann.read({ from, follow: false }))).toEqual([]);
+  }
+  const { cursor } = await topic.read({ maxRecords: 1 });
+  expect(await listOf(ann.read({ from: cursor }))).toMatchObject([{ value: 'a' }]);
 });
 
 describe('the last records', () => {

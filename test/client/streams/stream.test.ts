@@ -154,7 +154,7 @@ describe('a stream', () => {
       details: { earliest: offset },
     });
     expect(await one.info()).toMatchObject({ version: offset, records: 1, earliest: offset });
-    const join = () => one.fold((all, value) => all + value, '');
+    const join = () => one.fold((all, value) => all + value, '', { complete: false });
     expect(await join()).toMatchObject({ state: 'c', version: offset });
     await one.trim(offset! + 1);
     expect(await join()).toMatchObject({ state: '', version: offset });

@@ -1,7 +1,7 @@
 /** With `retention.trimDeleted`, the log of deleted streams is freed, and the other streams notice nothing. */
 // @module-tag slow
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { type RetentionSpec, utf8 } from '../../../src/client/index.ts';
+import { type Folded, type RetentionSpec, utf8 } from '../../../src/client/index.ts';
 import { Eraser } from '../../../src/partition/streams/eraser.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
 import { setDemotion } from '../../../src/tools/copy/demotion.ts';
@@ -93,6 +93,24 @@ test.each([
   await ann.delete();
   await ann.append('anew');
   expect(await it.pass()).toBeGreaterThan(offset! + 1);
+});
+
+test('a fold notices a trim whose last hidden record ends a segment', async () => {
+  const erasing = vi.spyOn(Eraser.prototype, 'isDue').mockResolvedValue(false);
+  onTestFinished(() => erasing.mockRestore());
+  const it = await start();
+  await it.pass(1);
+  const ann = it.topic.stream('ann');
+  const fold = (from?: Folded<string>) => ann.fold((all, value) => all + value, '', { from });
+  const { offset } = await ann.append('a');
+  const snapshot = await fold();
+  await it.broker.advance(2 * DAY);
+  await it.pass(2);
+  await ann.append('b');
+  await ann.trim(offset! + 1);
+  expect(await it.pass()).toBe(offset);
+  await expect(fold()).rejects.toMatchObject({ code: 'TRIMMED' });
+  expect((await fold(snapshot)).state).toBe('ab');
 });
 
 test('a record without a stream stays', async () => {

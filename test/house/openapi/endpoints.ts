@@ -301,7 +301,11 @@ function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] 
         path('topic'),
         path('stream'),
         query('from', TEXT, 'The `cursor` of an earlier fold, whose state the caller has kept.'),
-        query('complete', { type: 'boolean' }, 'With false, the fold accepts a stream that may have lost records.'),
+        query(
+          'complete',
+          { type: 'boolean' },
+          'With false, the fold accepts a stream that was trimmed or may have lost records.',
+        ),
         query('next', TEXT, 'The `next` of the previous page. It excludes the other parameters.'),
       ],
       responses: { 200: json(responses.foldPage) },

@@ -76,7 +76,7 @@ class Stream(BaseStream):
         headers: Headers | None = None,
         close: bool = False,
     ) -> StreamAck:
-        """Append all of the values or none. The options are those of `append`."""
+        """Append all of the values or none. The options are those of `append`. No values only check `if_version`."""
         async with self._append_slots.hold(self.topic, [self.name], None):
             return await self._append(values, if_version, headers, close)
 
@@ -97,7 +97,7 @@ class Stream(BaseStream):
     async def fold[State](
         self,
         step: Callable[[State, Any], State],
-        initial: State,
+        initial: State | Callable[[], State],
         *,
         from_: Folded[State] | None = None,
         complete: bool = True,
