@@ -14,8 +14,8 @@ export async function openLogdrive(server: string, pools: Readonly<Record<Area, 
   };
   const command = async (area: Area, name: string): Promise<{ readonly items: number; readonly ack: StreamAck }> => {
     const stream = topics[area].stream(name);
-    const { state, version } = await stream.fold(countItems, 0);
-    return { items: state, ack: await stream.append(itemAdded(state), { ifVersion: version }) };
+    const { state, etag } = await stream.fold(countItems, 0);
+    return { items: state, ack: await stream.append(itemAdded(state), { ifVersion: etag }) };
   };
   return {
     async fill(area, streams) {

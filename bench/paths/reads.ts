@@ -32,11 +32,11 @@ async function appendScattered(context: PathContext, site: Site, streams: number
   await site.cluster.createTopic(TOPIC, 1, { streams: true });
   const topic = site.client.topic(TOPIC, utf8);
   const names = range(streams).map((at) => `cart-${at}`);
-  const versions = new Map<string, number>();
+  const etags = new Map<string, string>();
   const { value } = context.events[0]!;
   const appendTo = async (name: string): Promise<void> => {
-    const { offset } = await topic.stream(name).append(value, { ifVersion: versions.get(name) ?? 'new' });
-    versions.set(name, offset!);
+    const { etag } = await topic.stream(name).append(value, { ifVersion: etags.get(name) ?? 'new' });
+    etags.set(name, etag!);
   };
   for (let round = 0; round < events; round++) {
     for (const some of listsOf(names, APPENDS_IN_FLIGHT)) await Promise.all(some.map(appendTo));

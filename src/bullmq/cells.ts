@@ -1,6 +1,6 @@
 /** The small values that the processes of a queue share. A cell is the last record of a stream in TOPIC.state. */
 
-import type { Client, Folded, ListedStream, Stream, StreamVersion } from '../client/index.ts';
+import type { Client, Folded, ListedStream, Stream } from '../client/index.ts';
 import { plainJson } from './codec.ts';
 import { unless } from './errors.ts';
 import { Turns } from './turns.ts';
@@ -8,7 +8,7 @@ import { Turns } from './turns.ts';
 export interface Cell<T> {
   readonly name: string;
   readonly value: T | undefined;
-  readonly version: StreamVersion;
+  readonly etag: string;
   readonly records: number;
 }
 
@@ -30,10 +30,15 @@ export class Cells {
 
   async read<T>(name: string): Promise<Cell<T>> {
     for (;;) {
-      const fold = (): Promise<Folded<T[]>> =>
-        this.#stream<T>(name).fold<T[]>((values, value) => [value, ...values], [], { complete: false });
+      // The value stays outside the state, which a fold would copy.
+      let value: T | undefined;
+      const count = (records: number, next: T): number => {
+        value = next;
+        return records + 1;
+      };
+      const fold = (): Promise<Folded<number>> => this.#stream<T>(name).fold(count, 0, { complete: false });
       const read = await unless(this.#turns.bounded(fold), 'TRIMMED');
-      if (read !== undefined) return { name, value: read.state[0], version: read.version, records: read.state.length };
+      if (read !== undefined) return { name, value, etag: read.etag, records: read.state };
     }
   }
 
@@ -42,7 +47,7 @@ export class Cells {
   }
 
   /** Replaces the value, or with undefined deletes it. @returns false if the cell has changed since it was read. */
-  async swap<T>({ name, version: ifVersion, records }: Cell<T>, value: T | undefined): Promise<boolean> {
+  async swap<T>({ name, etag: ifVersion, records }: Cell<T>, value: T | undefined): Promise<boolean> {
     const raw = this.#client.topic(this.#topic).stream(name);
     const appending =
       value === undefined

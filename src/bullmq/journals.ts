@@ -31,11 +31,11 @@ export class Journals {
   /** Reads the notes of a job, and replaces many by their sum. */
   notes(ref: string, until?: AbortSignal): Promise<JobNotes> {
     return this.#use(ref, until, async (stream) => {
-      const records = await recordsOf(stream);
+      const { records, etag } = await recordsOf(stream);
       const notes: JobNotes = {};
       for (const { value } of records) Object.assign(notes, value);
       if (records.length <= NOTES_MAX) return notes;
-      const appending = stream.append(notes, { ifVersion: records.at(-1)!.offset });
+      const appending = stream.append(notes, { ifVersion: etag });
       const ack = await unless(appending, 'VERSION_CONFLICT', 'TOO_LARGE');
       if (ack?.offset !== undefined) await unless(stream.trim(ack.offset), 'NOT_FOUND');
       return notes;
@@ -59,7 +59,7 @@ export class Journals {
   }
 
   async logs(ref: string): Promise<string[]> {
-    return (await this.#use(`${ref}/logs`, undefined, recordsOf)).map(({ value }) => value as string);
+    return (await this.#use(`${ref}/logs`, undefined, recordsOf)).records.map(({ value }) => value as string);
   }
 
   /** @returns the number of rows. */
@@ -114,24 +114,34 @@ function* batchesOf(rows: readonly string[]): Generator<string[]> {
 }
 
 async function keepLast(stream: Stream<unknown>, keep: number): Promise<void> {
-  const lastRemoved = (await recordsOf(stream)).at(-keep - 1);
+  const lastRemoved = (await recordsOf(stream)).records.at(-keep - 1);
   if (lastRemoved !== undefined) await stream.trim(lastRemoved.offset + 1);
 }
 
+interface Journal {
+  readonly records: readonly LogRecord<unknown, string>[];
+  /** The etag of the last of these records. */
+  readonly etag: string;
+}
+
 /** A node moves old streams to the end of the log. An interrupted move leaves copies behind their originals. */
-async function recordsOf(stream: Stream<unknown>): Promise<LogRecord<unknown, string>[]> {
+async function recordsOf(stream: Stream<unknown>): Promise<Journal> {
+  const reader = stream.read({ follow: false });
   const records: LogRecord<unknown, string>[] = [];
+  let { etag } = reader;
   let last = -1;
   try {
-    for await (const record of stream.read({ follow: false })) {
+    for await (const record of reader) {
       const moved = record.headers.find(({ key }) => key === RELOCATED_HEADER);
       const original = moved ? Number.parseInt(new TextDecoder().decode(moved.value), 10) : record.offset;
-      if (original > last) records.push(record);
-      last = Math.max(last, original);
+      if (original <= last) continue;
+      records.push(record);
+      etag = reader.etag;
+      last = original;
     }
   } catch (error) {
     if (hasCode(error, 'TRIMMED') && records.length > 0) return await recordsOf(stream);
     throw error;
   }
-  return records;
+  return { records, etag };
 }

@@ -72,7 +72,7 @@ export function upsertScheduler(
       while (!(queued && nextMs === old?.nextMs) && (await findJob(store, runIdOf({ key, nextMs })))) {
         // The run of this time was promoted, which must not fail the next upsert.
         // If another process has just planned it, the swap below fails.
-        if (!times.every && !queued && (await store.cells.read(cell.name)).version === cell.version) throw runExists();
+        if (!times.every && !queued && (await store.cells.read(cell.name)).etag === cell.etag) throw runExists();
         nextMs += Number(times.every || 1);
       }
       const replaces = nextMs === old?.nextMs ? queued?.job : undefined;

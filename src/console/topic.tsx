@@ -252,11 +252,11 @@ function Streams({ client, caller, topic }: PartProps): JSX.Element {
 
 async function planStreamDeletion(client: Session['client'], topic: string, name: string): Promise<Plan> {
   const stream = client.topic(topic).stream(name);
-  const { records, version } = await stream.info();
+  const { records, etag } = await stream.info();
   const what = `the stream ${visible(name)} and its ${counted(records, 'record')}`;
   return {
     effect: `This deletes ${what}. It cannot be undone.`,
-    run: () => stream.delete({ ifVersion: version }).then(() => changed(`Deleted ${what}.`)),
+    run: () => stream.delete({ ifVersion: etag }).then(() => changed(`Deleted ${what}.`)),
   };
 }
 

@@ -15,11 +15,19 @@ export function isEtag(value: unknown): value is Etag {
   return typeof value === 'string' && ETAG.test(value);
 }
 
-/** @param what The subject of the error. @throws LogError INVALID */
-export function checkedVersion(value: unknown, what: string): VersionOrEtag {
+/** Checks the condition that a program passes to a client. @param what The subject of the error. @throws LogError */
+export function checkedEtag(value: unknown, what: string): Etag | 'new' {
   if (value === 'new' || isEtag(value)) return value;
+  const remedy =
+    'Pass the etag of a fold, a read or an append, because after a restore a version can match another record.';
+  throw new LogError('INVALID', `${what} is an etag or 'new', not ${shown(value)}. ${remedy}`);
+}
+
+/** Checks the condition that a node receives. @param what The subject of the error. @throws LogError INVALID */
+export function checkedVersion(value: unknown, what: string): VersionOrEtag {
+  // @compat 0.12.0: its clients send numbers.
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
-  throw new LogError('INVALID', `${what} is an etag, an integer from 0, or 'new', not ${shown(value)}.`);
+  return checkedEtag(value, what);
 }
 
 export function etagOf(timeline: number, offset: number): Etag {
@@ -36,6 +44,23 @@ export function streamConflict(stream: string, version: number | undefined, etag
   const name = JSON.stringify(stream);
   const what = version === undefined ? `There is no stream ${name}.` : `Stream ${name} has version ${version}.`;
   return new LogError('VERSION_CONFLICT', what, { details: { ...(version !== undefined && { version }), etag } });
+}
+
+/** Adds the current tag to a stream's conflict that lacks it. Returns other errors unchanged. */
+export function withEtag<E>(error: E, etagAt: (version: number) => Etag): E | LogError {
+  if (!LogError.is(error) || error.code !== 'VERSION_CONFLICT' || error.details.etag !== undefined) return error;
+  const { code, message, outcome, details } = error;
+  const etag = details.version === undefined ? 'new' : etagAt(details.version);
+  return new LogError(code, message, { outcome, details: { ...details, etag } });
+}
+
+/**
+ * Stands in for the tag that a node of 0.12.0 omits in lists and conflicts, because `ifVersion: undefined` would set no
+ * condition. It is the record's tag unless the topic has several timelines, and never that of another record.
+ * @compat 0.12.0
+ */
+export function assumedEtag(topicId: number, version: number): Etag {
+  return etagOf(topicId, version);
 }
 
 /** Adds the cause to a conflict whose stream has the version of the tag. Returns other errors unchanged. */

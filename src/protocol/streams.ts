@@ -129,7 +129,7 @@ export interface StreamEnds {
   readonly nowMs: number;
 }
 
-export interface ListedStream extends Omit<StreamInfo, 'etag' | 'records' | 'earliest' | 'isDeleted' | 'erased'> {
+export interface ListedStream extends Omit<StreamInfo, 'records' | 'earliest' | 'isDeleted' | 'erased'> {
   /** When its last record was appended, in ms since the epoch. */
   readonly writtenAtMs: number;
 }

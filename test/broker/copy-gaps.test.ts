@@ -115,7 +115,9 @@ test('a stream that the source has closed, lost to retention and started again i
   await client.admin.trim('runs', 2, 0, { mirrorEpoch: EPOCH });
   await client.admin.promoteTopic('runs');
   const stream = client.topic('runs', utf8).stream('s');
-  await stream.append('more', { ifVersion: BILLION });
+  const { version, etag } = await stream.info();
+  expect(version).toBe(BILLION);
+  await stream.append('more', { ifVersion: etag });
   expect((await stream.fold((all: string, value) => `${all} ${value}`, '', { complete: false })).state).toBe(' s more');
 });
 

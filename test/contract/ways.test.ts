@@ -183,11 +183,11 @@ describe('the ways', { tags: 'slow' }, () => {
     if (way.conditions) {
       test('appends nothing under a false condition', async () => {
         const { key, append, until } = await begin(way);
-        const version = async (): Promise<number | string> => {
-          if (way.conditions === 'refused') return 0;
+        const version = async (): Promise<string> => {
+          if (way.conditions === 'refused') return '0';
           return way.isDurable
             ? await ensureDurable(callers.member, key)
-            : (await owner.topic(STREAMS).stream(key).info())!.version;
+            : (await owner.topic(STREAMS).stream(key).info()).etag;
         };
         await append(['1']);
         await until('1');

@@ -24,7 +24,7 @@ export interface Append {
   readonly values: readonly string[];
   /** HTTP only. The SDK takes its trace from OpenTelemetry. */
   readonly headers?: Readonly<Record<string, string>>;
-  readonly ifVersion?: number | string;
+  readonly ifVersion?: string;
   readonly producer?: { readonly id: string; readonly epoch: number };
 }
 
@@ -176,10 +176,7 @@ export const APPEND_WAYS: readonly AppendWay[] = [
   ),
   sdkAppend('enqueue()', {}, (client, append) => client.topic(PLAIN, utf8).enqueue(keyed(append)[0]!)),
   sdkAppend('stream', { topic: STREAMS, isBatch: true, conditions: 'compared' }, (client, { key, values, ifVersion }) =>
-    client
-      .topic(STREAMS, utf8)
-      .stream(key)
-      .appendBatch(values, ifVersion === undefined ? {} : { ifVersion: Number(ifVersion) }),
+    client.topic(STREAMS, utf8).stream(key).appendBatch(values, { ifVersion }),
   ),
   ...httpAppends('topic, raw', { route: RECORDS, type: 'text/plain', isKeyless: true }, raw),
   ...httpAppends('topic, JSON', { route: RECORDS, type: JSON_TYPE, isBatch: true }, batch),

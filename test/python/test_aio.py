@@ -77,7 +77,8 @@ async def test_records_streams_and_delayed_records_work(node):
             await client.append(topic, "x" * 2**21)
         assert await (await client.append_later(topic, 1, after_ms=3_600_000)).cancel()
         stream = client.stream(topic, "a/b%2F ü")
-        assert (await stream.append(1, if_version="new")).version == await stream.version()
+        ack = await stream.append(1, if_version="new")
+        assert (ack.version, ack.etag) == (await stream.version(), await stream.etag())
         with fails_with("TIMEOUT"):
             await collect(stream.read(timeout_ms=50))
         folded = await stream.fold(lambda total, value: total + value, 0)

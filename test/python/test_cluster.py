@@ -111,7 +111,7 @@ def test_a_group_and_a_stream_go_on_when_the_leader_is_killed(cluster, client):
     seen = []
     with leader_to_kill(cluster, client, topic) as kill_leader, cluster.client(request_timeout_ms=30_000) as own_client:
         stream = own_client.stream(topic, "count")
-        version = stream.append(0, if_version="new").version
+        etag = stream.append(0, if_version="new").etag
         with own_client.subscribe(topic, group=topic) as records:
             for record in records:
                 seen.append(record.value)
@@ -120,7 +120,7 @@ def test_a_group_and_a_stream_go_on_when_the_leader_is_killed(cluster, client):
                 if record.value == 20:
                     records.drain()
                 else:
-                    version = stream.append(record.value + 1, if_version=version).version
+                    etag = stream.append(record.value + 1, if_version=etag).etag
         assert seen == values(stream.read(follow=False)) == list(range(21))
         assert client.request("GET", f"/v1/groups/{topic}")["partitions"][0]["next"] == 21
 

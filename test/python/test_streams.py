@@ -5,10 +5,11 @@ import itertools
 import operator
 import pickle
 import random
+from functools import partial
 
 import pytest
 
-from logdrive import Folded, NewRecord
+from logdrive import Folded, NewRecord, Record
 from support.calls import create_topic, fails_with, values
 from support.processes import DEADLINE
 
@@ -42,12 +43,13 @@ def test_if_version_refuses_a_stale_writer(client, topic):
     stream = client.stream(topic, "cart")
     assert stream.version() == "new"
     first = stream.append(1, if_version="new")
-    second = stream.append(2, if_version=first.version)
-    for stale in ("new", first.version):
+    second = stream.append(2, if_version=first.etag)
+    for stale in ("new", first.etag):
         with fails_with("VERSION_CONFLICT") as raised:
             stream.append("stale", if_version=stale)
         assert raised.value.details["version"] == second.version == stream.version()
-    stream.append(3, if_version=second.version)
+        assert raised.value.details["etag"] == second.etag == stream.etag()
+    stream.append(3, if_version=second.etag)
     assert values(stream.read(follow=False)) == [1, 2, 3]
 
 
@@ -145,10 +147,10 @@ def test_readers_of_the_whole_topic_see_the_kind_of_a_marker(client):
 def test_a_copy_of_a_deletion_is_refused(client):
     topic = create_topic(client, streams=True)
     stream = client.stream(topic, "chat")
-    version = stream.append("a").version
+    etag = stream.append("a").etag
     with fails_with("VERSION_CONFLICT"):
-        stream.delete(if_version=version + 1)
-    stream.delete(if_version=version)
+        stream.delete(if_version=f"{etag}1")
+    stream.delete(if_version=etag)
     deletion = list(client.read(topic))[-1]
     assert deletion.headers == {"logdrive.stream": "delete"}
     for headers in (deletion.headers, deletion.headers | {"hop": "1"}):
@@ -161,8 +163,10 @@ def test_several_streams_change_together(client, topic):
     records = [NewRecord(1, key="a"), NewRecord(2, key="b")]
     [ack] = client.append_batch(shows, records, if_versions={"a": "new", "b": "new"})
     with fails_with("VERSION_CONFLICT"):
-        client.append_batch(shows, records, if_versions={"a": ack.offset, "b": ack.offset})
-    for name, versions in [(shows, {}), (shows, {"c": "new"}), (shows, {"a": True}), (shows, []), (topic, {"a": 0})]:
+        client.append_batch(shows, records, if_versions={"a": ack.etags["a"], "b": ack.etags["a"]})
+    assert ack.etags == {name: client.stream(shows, name).etag() for name in "ab"}
+    refused = [{}, {"c": "new"}, {"a": True}, []]
+    for name, versions in [*((shows, each) for each in refused), (topic, {"a": "new"})]:
         with fails_with("INVALID"):
             client.append_batch(name, records, if_versions=versions)
     assert values(client.stream(shows, "a").read(follow=False)) == [1]
@@ -184,6 +188,32 @@ def test_an_etag_is_a_condition(client, topic):
     stream.delete(if_version=stream.append(2, if_version=ack.etag).etag)
 
 
+def test_a_version_is_no_condition(client, topic):
+    stream = client.stream(topic, "cart")
+    version = stream.append(1).version
+    for condition in (version, str(version)):
+        for call in (partial(stream.append, 2), partial(stream.append_batch, []), stream.close, stream.delete):
+            with fails_with("INVALID"):
+                call(if_version=condition)
+        with fails_with("INVALID"):
+            client.append_batch(topic, [2], key="cart", if_versions={"cart": condition})
+    assert stream.version() == version
+
+
+def test_each_record_has_the_etag_of_its_append(client):
+    topic = create_topic(client, streams=True)
+    stream = client.stream(topic, "cart")
+    etags = [stream.append(value).etag for value in range(3)]
+    assert [record.etag for record in stream.read(follow=False)] == etags
+    assert [record.etag for record in client.read(topic, follow=False)] == etags
+
+
+@pytest.mark.parametrize(("offset", "etag"), [(2, "5-2"), (9, "5-9"), (10, "7-10"), (19, "7-19"), (20, "9-20")])
+def test_the_etag_of_a_record_names_its_timeline(offset, etag):
+    cursor = "0.30.1.0000000b-9.fffffffe-123.0.0000000a-5.4.0000000a-7.10.0000000b-8.20.0000000b-9.20"
+    assert Record("shows", 0, {"offset": offset}, cursor).etag == etag
+
+
 def test_a_fold_continues_from_a_snapshot(client, topic):
     stream = client.stream(topic, "sum")
     assert stream.fold(operator.add, 0) == Folded(0, "new")
@@ -197,7 +227,7 @@ def test_a_fold_continues_from_a_snapshot(client, topic):
         with fails_with("INVALID"):
             stream.fold(operator.add, 0, from_=bad)
     with fails_with("VERSION_CONFLICT"):
-        stream.close(if_version=first.version)
+        stream.close(if_version=first.etag)
 
 
 def test_a_fold_protects_its_first_state_and_refuses_an_async_step(client, topic):

@@ -33,10 +33,12 @@ const fill = (stream: string, values: string): Promise<Answer> =>
 test('a batch with ifVersions is appended once, and a retry is a duplicate', async () => {
   const body = { records: recordsFor('a', 'b'), ifVersions: { a: 'new', b: 'new' } };
   const producer = { 'producer-id': 'shop', 'producer-epoch': '0', 'producer-seq': '0' };
-  const { offset } = await send('POST shows/records', body, producer);
-  expect(await send('POST shows/records', body, producer)).toMatchObject({ offset, duplicate: true });
+  const { offset, etags } = await send('POST shows/records', body, producer);
+  expect(etags).toEqual({ a: (await send('GET shows/streams/a')).etag, b: (await send('GET shows/streams/b')).etag });
+  expect(await send('POST shows/records', body, producer)).toMatchObject({ offset, etags, duplicate: true });
   const longer = { records: recordsFor('a', 'b', 'c'), ifVersions: { c: 'new' } };
   expect(await send('POST shows/records', longer, producer)).toMatchObject({ code: 'INVALID' });
+  // @compat 0.12.0: its Python client sends numbers.
   const stale = await send('POST shows/records', { ...body, ifVersions: { a: offset, b: offset } });
   expect(JSON.stringify(stale)).toMatch(/VERSION_CONFLICT.*"records":"1"/);
   expect((await send('GET shows/records')).values).toBe('ab');

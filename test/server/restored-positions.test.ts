@@ -75,10 +75,16 @@ test('an offset resumes a stream but not a topic, and the next ids are cursors',
   expect((await send('GET /records', { accept: 'text/event-stream', 'last-event-id': '1' })).status).toBe(400);
 });
 
-test('HEAD, info and a fold have the tag of the append', async () => {
+test('HEAD, info, a page, a list, a conflict and a fold have the tag of the append', async () => {
   expect((await send(`HEAD ${STREAM}`)).headers.get('etag')).toBe(`"${current}"`);
   for (const part of ['info', 'fold']) {
     expect(await (await send(`GET ${STREAM}/${part}`)).json()).toMatchObject({ version: 2, etag: current });
+  }
+  expect(await (await send(`GET ${STREAM}`)).json()).toMatchObject({ etag: current });
+  expect(await (await send('GET /streams')).json()).toMatchObject({ streams: [{ etag: current }] });
+  for (const request of [`POST ${STREAM}`, `DELETE ${STREAM}`]) {
+    const conflict = await send(request, { 'if-match': `"${lost}"` }, request.startsWith('POST') ? 'late' : undefined);
+    expect(await conflict.text()).toContain(`"etag":"${current}"`);
   }
   expect(await (await send('GET /streams/other/fold')).json()).toMatchObject({ etag: 'new' });
   expect((await send('POST /streams/other', { 'if-match': '"new"' }, 'a')).status).toBe(200);

@@ -33,15 +33,17 @@ import {
   APPEND_TIMEOUT_MS,
   type BatchHeader,
   checkProducedBatch,
+  type Etag,
   LogError,
   lastOffsetOf,
   mayShareSlab,
   type ProducerTuple,
   readBatchHeader,
   STORED_BATCH_BYTES_MAX,
+  withEtag,
   withLostRecord,
 } from '../../protocol/index.ts';
-import { lineageOf, timelineNumberAt } from '../../protocol/lineage.ts';
+import { etagIn, lineageOf, timelineNumberAt } from '../../protocol/lineage.ts';
 import { isOutdatedCount } from '../../protocol/refusals.ts';
 import type { RecordCondition } from '../../protocol/stream-versions.ts';
 import type { AppendRequest, AppendResult, Caller } from '../api.ts';
@@ -148,7 +150,8 @@ export class Produce {
         },
         onFailure: (error) => {
           this.#release(append);
-          reject(withLostRecord(error, partsOf(request.ifVersion)));
+          const conflict = withEtag(error, (version) => etagNow(route, version, host.catalog));
+          reject(withLostRecord(conflict, partsOf(request.ifVersion)));
         },
       };
       this.#merged.add(append);
@@ -555,6 +558,11 @@ function timelineOf(
   if (lineage === undefined) return undefined;
   const offset = lastOffsetOf({ ...answer, recordCount });
   return offset === undefined ? undefined : timelineNumberAt(lineage, offset);
+}
+
+/** If this node's catalog lacks the record's timeline, the tag is that of a lost record, which the leader refuses. */
+function etagNow({ topic, partition }: Route, version: number, catalog: Catalog): Etag {
+  return etagIn(lineageOf(catalog.topicById(topic.id) ?? topic, partition.partition, catalog.clusterId), version);
 }
 
 function conditionsOf(

@@ -4,6 +4,7 @@ import {
   type ArchiveChange,
   type ArchivedPart,
   type ArchiveSettings,
+  assumedEtag,
   type BalancePlan,
   type BalanceStatus,
   type CallerInfo,
@@ -845,7 +846,9 @@ export class ClientAdmin implements Admin {
     const { prefix, partial = true, ...call } = options;
     for (let after: string | undefined; ;) {
       const page = await this.#run('listStreams', { topic, max: STREAMS_PER_PAGE_MAX, after, prefix, partial }, call);
-      yield* page.streams;
+      // @compat 0.12.0: its nodes list no etags.
+      const id = page.streams.every(({ etag }) => etag) ? 0 : (await this.#run('describeTopic', { topic }, call)).id;
+      for (const row of page.streams) yield row.etag ? row : { ...row, etag: assumedEtag(id, row.version) };
       if (page.next === undefined) {
         expectWhole(page.missing);
         return;

@@ -92,6 +92,8 @@ export interface Ack {
 export interface BatchAck extends Ack {
   readonly lastOffset: number | undefined;
   readonly count: number;
+  /** With `ifVersions`: the new etag of each stream in the batch, by name. It is undefined without an offset. */
+  readonly etags?: Readonly<Record<string, string>> | undefined;
 }
 
 const ENCODER = new TextEncoder();

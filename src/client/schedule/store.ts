@@ -7,12 +7,14 @@ import { ClientStream, type StreamHost } from '../stream/stream.ts';
 export interface Stored {
   readonly state: ScheduleState;
   readonly version: number;
+  readonly etag: string;
 }
 
 /** A stream that is empty, or whose last record is not the state of a schedule. */
 export interface Unreadable {
   readonly state: undefined;
   readonly version: number;
+  readonly etag: string;
 }
 
 /** The stream is trimmed when it has more records than this. */
@@ -36,14 +38,15 @@ export class ScheduleStore {
   /** @returns undefined if there is no such schedule. */
   async inspect(): Promise<Stored | Unreadable | undefined> {
     try {
-      const { version, isDeleted, records } = await this.#stream.info();
+      const { version, etag, isDeleted, records } = await this.#stream.info();
       if (isDeleted) return undefined;
       this.#records = records;
-      if (records === 0) return { state: undefined, version };
+      if (records === 0) return { state: undefined, version, etag };
       let last: Stored | Unreadable | undefined;
       const after = version === 0 ? undefined : version - 1;
-      for await (const { value, offset } of this.#stream.read({ after, follow: false })) {
-        last = { state: decodeState(value), version: offset };
+      const reader = this.#stream.read({ after, follow: false });
+      for await (const { value, offset } of reader) {
+        last = { state: decodeState(value), version: offset, etag: reader.etag };
       }
       this.#version = Math.max(this.#version, last?.version ?? -1);
       return last;
@@ -70,10 +73,10 @@ export class ScheduleStore {
         await this.#stream.trim(before.version);
         this.#records = 0;
       }
-      const ifVersion = before?.version ?? 'new';
-      const { offset } = await this.#stream.append(encodeState(state), { ifVersion });
+      const ifVersion = before?.etag ?? 'new';
+      const { offset, etag } = await this.#stream.append(encodeState(state), { ifVersion });
       this.#version = Math.max(this.#version, offset ?? -1);
-      return offset === undefined ? undefined : { state, version: offset };
+      return offset === undefined ? undefined : { state, version: offset, etag: etag! };
     } catch (error) {
       if (!LogError.is(error)) throw error;
       if (error.code === 'VERSION_CONFLICT') return undefined;

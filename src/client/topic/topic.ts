@@ -1,6 +1,8 @@
 /** A topic handle: a name and a codec. Creating one sends no request. */
 import {
   type AckMessage,
+  assumedEtag,
+  checkedEtag,
   cursorIn,
   formatCursor,
   formatReadToken,
@@ -15,11 +17,12 @@ import {
   startAtCursor,
   type TopicInfo,
   type StartAt as WireStartAt,
+  withEtag,
   withResumeCursor,
 } from '../../protocol/index.ts';
 import { expectOnePartition, impliedPartition, withLevelHint } from '../../protocol/read-defaults.ts';
 import { isOutdatedCount } from '../../protocol/refusals.ts';
-import { type BatchCondition, batchConditionOf, expectTogether } from '../../protocol/stream-versions.ts';
+import { type BatchCondition, batchConditionOf, etagsAfter, expectTogether } from '../../protocol/stream-versions.ts';
 import type { Admin } from '../admin/admin.ts';
 import { checkOptions, integer, type OptionNames } from '../connection/options.ts';
 import type { CompactedPage } from '../connection/paged-reads.ts';
@@ -119,7 +122,7 @@ const READ_OPTIONS: OptionNames<ReadOptions> = {
 
 export interface BatchAppendOptions extends AppendOptions {
   /**
-   * Appends only if these streams have these etags or versions, or fails with VERSION_CONFLICT. The key of each
+   * Appends only if these streams have these etags, or fails with VERSION_CONFLICT. The key of each
    * record is the name of its stream. A batch for several streams needs a topic with one partition.
    */
   readonly ifVersions?: Readonly<Record<string, StreamCondition>>;
@@ -301,7 +304,7 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
     records: readonly NewRecord<In, K>[],
     options: BatchAppendOptions | undefined,
     names: OptionNames<AppendOptions>,
-    resultOf: (topic: TopicInfo, ack: AckMessage) => T,
+    resultOf: (topic: TopicInfo, ack: AckMessage, condition: BatchCondition | undefined) => T,
   ): Promise<T> {
     if (options !== undefined) checkOptions<AppendOptions>('append()', options, names);
     const signal = options?.signal;
@@ -309,7 +312,7 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
     const sealed = this.#sealed(records);
     // An undefined `ifVersions` is refused, because the caller relies on a condition.
     const hasVersions = options !== undefined && 'ifVersions' in options;
-    const condition = hasVersions ? batchConditionOf(sealed.encoded, options.ifVersions) : undefined;
+    const condition = hasVersions ? batchConditionOf(sealed.encoded, options.ifVersions, checkedEtag) : undefined;
     oneShots.begin(this.name);
     try {
       // A needless await would let an enqueue() that begins after this call pass it.
@@ -320,11 +323,16 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
         try {
           ack = await this.#send(topic, sealed, signal, condition);
         } catch (error) {
-          topic = await this.#successorOf(topic, error, signal);
+          const { id } = topic;
+          topic = await this.#successorOf(
+            topic,
+            withEtag(error, (version) => assumedEtag(id, version)),
+            signal,
+          );
         }
       }
       oneShots.succeeded(this.name);
-      return resultOf(topic, ack);
+      return resultOf(topic, ack, condition);
     } catch (error) {
       oneShots.failed(this.name, error);
       throw error;
@@ -659,11 +667,12 @@ function recordAckOf(info: TopicInfo, ack: AckMessage): Ack {
   return { topic, partition, offset, timestamp, term, duplicate, token };
 }
 
-function batchAckOf({ id: topicId, name: topic }: TopicInfo, ack: AckMessage): BatchAck {
+function batchAckOf({ id: topicId, name: topic }: TopicInfo, ack: AckMessage, condition?: BatchCondition): BatchAck {
   const { partition, baseOffset: offset, recordCount: count, appendTimeMs: timestamp, term, duplicate } = ack;
   const lastOffset = offset === undefined ? undefined : offset + count - 1;
   const token = tokenOf({ topicId, partition, offset: lastOffset, term });
-  return { topic, partition, offset, lastOffset, count, timestamp, term, duplicate, token };
+  const result = { topic, partition, offset, lastOffset, count, timestamp, term, duplicate, token };
+  return condition === undefined ? result : { ...result, etags: etagsAfter(condition, ack) };
 }
 
 function isExplicit(target: Sealed['targets'][number]): boolean {

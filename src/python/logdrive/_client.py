@@ -55,7 +55,7 @@ class Stream(BaseStream):
 
         Args:
             value: The value of the record.
-            if_version: Fail with VERSION_CONFLICT unless the stream has this etag or version, which may be "new".
+            if_version: Fail with VERSION_CONFLICT unless the stream has this etag, which may be "new".
             headers: The headers of the record.
             close: Also close the stream, atomically.
         """
@@ -115,6 +115,10 @@ class Stream(BaseStream):
     def version(self) -> Version:
         """Return the current version: the offset of the last record, or "new"."""
         return run(self._version())
+
+    def etag(self) -> str:
+        """Return the current entity tag, for `if_version`. It is "new" if the stream does not exist."""
+        return run(self._etag())
 
     def close(self, *, if_version: Condition | None = None) -> None:
         """Close the stream: it takes no more records, and its readers end. Fails with NOT_FOUND if it has no record."""
@@ -294,7 +298,7 @@ class Client(ScheduleCalls):
         each stores all its records or none. If one fails and others succeed, the error's outcome is "unknown", and
         `details["acks"]` lists the successes.
 
-        With `if_versions`, all records are appended or none, and only if the named streams have these versions. A batch
+        With `if_versions`, all records are appended or none, and only if the named streams have these etags. A batch
         for several streams needs a topic with one partition.
         """
         if if_versions is not None:

@@ -2,6 +2,7 @@
 
 While a reader is below a removed tombstone that it does not need, its part lists the time at which it began, in
 milliseconds, as the oldest timeline: "ffffffff-TIME.0". No log has that timeline, so every release accepts the cursor.
+The cursor of a stream lists the hash of its name in the same way, as "fffffffe-HASH.0".
 """
 
 import re
@@ -9,6 +10,7 @@ import re
 from ._errors import LogError
 
 _PART = r"\d+\.\d+\.\d+\.[0-9a-f]{8}-[0-9a-f.-]+"
+_NOTE = re.compile("fffffff[ef]-")
 
 
 def partitions_of(cursor: object) -> list[int]:
@@ -45,3 +47,22 @@ def moved_back(cursor: str, partition: int | None, offset: int) -> str:
     """Return the cursor of an earlier offset. The cursor of a stream has only one partition."""
     parts = [part.split(".", 2) for part in cursor.split("~")]
     return "~".join(f"{own}.{offset if partition in (None, int(own)) else at}.{rest}" for own, at, rest in parts)
+
+
+def etag_before(cursor: str, partition: int) -> str:
+    """Return the entity tag of the record before a cursor: the number of that record's timeline, and its offset."""
+    part = next(part for part in cursor.split("~") if part.startswith(f"{partition}."))
+    _, offset, _, log, *listed = part.split(".")
+    version = int(offset) - 1
+    timelines = [each for each in zip(listed[::2], listed[1::2], strict=True) if not _NOTE.match(each[0])] or [(log, "0")]
+    # The oldest timeline that is listed has inherited all earlier records.
+    name = next((name for name, first in reversed(timelines) if int(first) <= version), timelines[0][0])
+    return f"{name.partition('-')[2]}-{version}"
+
+
+def check_etag(etag: object) -> str:
+    """Return the condition of a stream, which must be an entity tag or "new"."""
+    if isinstance(etag, str) and re.fullmatch(r"new|[0-9]+-[0-9]+", etag):
+        return etag
+    remedy = "Pass the etag of a fold, a record or an append, because after a restore a version can match another record."
+    raise LogError("INVALID", f'The condition of a stream is an etag or "new", not {etag!r}. {remedy}')

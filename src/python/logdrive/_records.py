@@ -11,7 +11,7 @@ from decimal import Decimal
 from json.scanner import make_scanner
 from typing import Any
 
-from ._cursors import moved_back
+from ._cursors import etag_before, moved_back
 from ._errors import LogError
 
 Json = dict[str, Any]
@@ -117,6 +117,13 @@ class Record:
     def cursor(self) -> str | None:
         """The position after this record, to save and pass as `from_`. A job has none."""
         return self._page_cursor and moved_back(self._page_cursor, self.partition, self.offset + 1)
+
+    @property
+    def etag(self) -> str:
+        """The entity tag that the record's stream has while this is its last record, for `if_version`."""
+        if self.cursor is None or self.partition is None:
+            raise AttributeError("A record without a cursor, such as a job, has no etag.")
+        return etag_before(self.cursor, self.partition)
 
     @property
     def value(self) -> Any:

@@ -6,6 +6,7 @@ import type { Readable } from 'node:stream';
 import { type BrokerApi, noStream, type Reader, type ReadResult } from '../../api/index.ts';
 import {
   type CursorParts,
+  checkedEtag,
   checkNames,
   checkStreamCursor,
   type DecodedRecord,
@@ -13,7 +14,6 @@ import {
   etagOf,
   type Fields,
   formatReadToken,
-  isEtag,
   LogError,
   lastOffsetOf,
   MARKER_HEADER,
@@ -94,7 +94,7 @@ export function etagHeaders(etag: string): Readonly<Record<string, string>> {
   return { ...UNTRANSFORMED, etag: `"${etag}"` };
 }
 
-/** The condition of an append: If-Match with an entity tag or a bare version, or If-None-Match: *. */
+/** The condition of an append: If-Match with an entity tag, or If-None-Match: *. */
 export function wantedVersion(
   headers: Readonly<Record<string, string | string[] | undefined>>,
 ): VersionOrEtag | undefined {
@@ -105,7 +105,8 @@ export function wantedVersion(
   }
   if (match === undefined) return undefined;
   const tag = unquoted(String(match));
-  return tag === 'new' || isEtag(tag) ? tag : numberOf(tag, 'If-Match', 0);
+  // @compat 0.12.0: its Python client sends a bare version.
+  return /^\d+$/.test(tag) ? numberOf(tag, 'If-Match', 0) : checkedEtag(tag, 'If-Match');
 }
 
 /** The current version of a stream, for which the conditions hold. @throws LogError VERSION_CONFLICT, NOT_FOUND */
@@ -120,7 +121,8 @@ export async function matchingVersion(
   if (ends === undefined) throw noStream(topic, stream);
   const { version } = ends;
   const etag = etagIn(ends.lineage, version);
-  conditions.expect((tag) => tag === etag || tag === String(version), version);
+  // @compat 0.12.0: its manual allows a bare version.
+  conditions.expect((tag) => tag === etag || tag === String(version), { version, etag });
   return { version, etag };
 }
 
@@ -221,8 +223,10 @@ export async function readOneStream(
     const unmoved = result.batches.length === 0 ? result.nextOffset : result.fromOffset;
     const offset = page.after === null ? unmoved : page.after + 1;
     const cursor = cursorAfter(undefined, [{ partition, offset, stamp: result, streamHash: streamHashOf(stream) }]);
+    const last = page.records.at(-1);
+    const etag = last && result.lineage && etagIn(result.lineage, last.offset);
     // Only a cursor names one stream. An offset could belong to any stream that has had this name.
-    return { body: JSON.stringify({ ...page, ...(query.from !== undefined && { isDeleted }), cursor }), cursor };
+    return { body: JSON.stringify({ ...page, ...(query.from !== undefined && { isDeleted }), etag, cursor }), cursor };
   });
 }
 

@@ -1,6 +1,6 @@
 /** If-Match and If-None-Match (RFC 9110, 13.1). A request whose condition is false gets 412 and changes nothing. */
 import type { IncomingHttpHeaders } from 'node:http';
-import { LogError } from '../../protocol/index.ts';
+import { type ErrorDetails, LogError } from '../../protocol/index.ts';
 
 /** Whether an entity tag, without its quotes, names the current state of the resource. */
 export type IsCurrent = (tag: string) => boolean;
@@ -25,12 +25,10 @@ export class Preconditions {
   /**
    * The refusal of the request; undefined if its conditions hold.
    * @param isCurrent Undefined: the resource does not exist.
-   * @param version For the details of the error.
    */
-  failure(isCurrent: IsCurrent | undefined, version?: number): LogError | undefined {
+  failure(isCurrent: IsCurrent | undefined, details: ErrorDetails = {}): LogError | undefined {
     const matches = (tag: string): boolean => isCurrent !== undefined && (tag === '*' || isCurrent(unquoted(tag)));
-    const refusal = (what: string): LogError =>
-      new LogError('VERSION_CONFLICT', what, { details: version === undefined ? {} : { version } });
+    const refusal = (what: string): LogError => new LogError('VERSION_CONFLICT', what, { details });
     if (this.#ifMatch?.some(matches) === false) return refusal('If-Match does not match the current version');
     if (this.#ifNoneMatch?.some(matches) === true) return refusal('If-None-Match matches the current version');
     return undefined;
@@ -42,8 +40,8 @@ export class Preconditions {
   }
 
   /** @throws LogError VERSION_CONFLICT */
-  expect(isCurrent: IsCurrent | undefined, version?: number): void {
-    const failure = this.failure(isCurrent, version);
+  expect(isCurrent: IsCurrent | undefined, details?: ErrorDetails): void {
+    const failure = this.failure(isCurrent, details);
     if (failure !== undefined) throw failure;
   }
 }

@@ -37,9 +37,9 @@ test('streams are listed, described, trimmed, closed and deleted', async () => {
   await stream('007').appendBatch(['a', 'b', 'c']);
   await stream('a\nb\u001b').append('x', { close: true });
   expect(linesOf(await run('ls', 'chats')).slice(0, 3)).toEqual([
-    ['STREAM', 'PARTITION', 'VERSION', 'STATE', 'WRITTEN'],
-    ['a\\u000ab\\u001b', '0', '4', 'closed', expect.any(String)],
-    ['007', '0', '2', 'open', expect.any(String)],
+    ['STREAM', 'PARTITION', 'VERSION', 'STATE', 'WRITTEN', 'ETAG'],
+    ['a\\u000ab\\u001b', '0', '4', 'closed', expect.any(String), expect.stringMatching(/-4$/)],
+    ['007', '0', '2', 'open', expect.any(String), (await stream('007').info()).etag],
   ]);
   const few = await logdriveOk(['stream', 'list', 'chats', '-n', '1', '--json', '-s', node.httpUrl!]);
   expect(JSON.parse(few.stdout.toString())).toMatchObject([{ stream: 'a\nb\u001b', version: 4, isClosed: true }]);
@@ -77,8 +77,8 @@ test('a stream is read to its end, or for as long as it grows', async () => {
 
   expect(await run('read', 'chats', 'run', '--after', String(offset))).toBe('');
   expect(await run('read', 'chats', 'run', '--last', '1', '--before', String(offset))).toBe('2\n');
-  const stale = ['stream', 'rm', 'chats', 'run', '--if-version', String(offset! - 1), '-s', node.httpUrl!];
-  expect(await logdrive(stale)).toMatchObject({ code: 8 });
+  const bare = ['stream', 'rm', 'chats', 'run', '--if-version', String(offset), '-s', node.httpUrl!];
+  expect(await logdrive(bare)).toMatchObject({ code: 2, stderr: expect.stringContaining('takes the etag') });
   expect(await logdrive(['stream', 'read', 'chats', 'rum', '-s', node.httpUrl!])).toMatchObject({
     code: 7,
     stderr: expect.stringContaining('no stream "rum"'),

@@ -24,10 +24,10 @@ test('a user can store only a short history of small records under a name', asyn
     message: expect.stringContaining('no delayed or prepared records'),
   });
   for (let batch = 0; batch < 5; batch += 1) await stream.appendBatch(Array(100).fill('x'));
-  const { offset } = await stream.append('last');
+  const { etag } = await stream.append('last');
   expect((await stream.info()).records).toBeLessThan(200);
   // The trim does not change the version that a conditional write expects.
-  const { offset: full } = await stream.appendBatch(Array(200).fill('x'), { ifVersion: offset });
+  const { etag: full } = await stream.appendBatch(Array(200).fill('x'), { ifVersion: etag });
   await stream.append('next', { ifVersion: full });
   expect(await stream.info()).toMatchObject({ records: 2 });
 });

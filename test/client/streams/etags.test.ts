@@ -32,8 +32,13 @@ test('the tag of a lost record is refused by every call, and that of its success
   await using scene = await Scene.start();
   const { client, show, ann, bob } = await restored(scene);
   const lost = { ifVersion: ann.etag };
-  const refusal = { ...CONFLICT, details: { version: bob.offset }, message: expect.stringContaining('was lost') };
+  const refusal = {
+    ...CONFLICT,
+    details: { version: bob.offset, etag: bob.etag },
+    message: expect.stringContaining('was lost'),
+  };
   await expect(show.append('paid by ann', lost)).rejects.toMatchObject(refusal);
+  await expect(show.appendBatch([], lost)).rejects.toMatchObject(refusal);
   await expect(show.close(lost)).rejects.toMatchObject(refusal);
   await expect(show.trim(2, lost)).rejects.toMatchObject(refusal);
   await expect(show.delete(lost)).rejects.toMatchObject(refusal);
@@ -51,15 +56,50 @@ test('the tag of a lost record is refused by every call, and that of its success
   expect([(await show.info()).etag, (await fold(show)).etag]).toEqual(['new', 'new']);
 });
 
-test('the tag of a surviving record holds, in one batch with a bare version and a new stream', async () => {
+test('the tag of a surviving record holds, in one batch with a later record and a new stream', async () => {
   await using scene = await Scene.start();
   const { client, bob, quiet } = await restored(scene);
   const stream = streamOf(client, 'quiet');
   expect([(await fold(stream)).etag, (await stream.info()).etag]).toEqual([quiet.etag, quiet.etag]);
-  const ifVersions = { 'show-1': bob.offset!, quiet: quiet.etag!, other: 'new' };
+  const ifVersions = { 'show-1': bob.etag!, quiet: quiet.etag!, other: 'new' };
   const batch = Object.keys(ifVersions).map((key) => ({ key, value: 'moved' }));
-  await client.topic('shows', utf8).appendBatch(batch, { ifVersions });
+  const { etags } = await client.topic('shows', utf8).appendBatch(batch, { ifVersions });
+  const listed = await Array.fromAsync(client.admin.listStreams('shows'));
+  expect(Object.fromEntries(listed.map((row) => [row.stream, row.etag]))).toEqual(etags);
+  expect((await stream.info()).etag).toBe(etags!.quiet);
   expect((await fold(stream)).state).toEqual(['opened', 'moved']);
+});
+
+test('a reader and a list have the tag of each record, on both sides of the restore', async () => {
+  await using scene = await Scene.start();
+  const { client, show, bob, quiet } = await restored(scene);
+  const listed = await Array.fromAsync(client.admin.listStreams('shows'));
+  expect(listed.map(({ etag }) => etag)).toEqual([bob.etag, quiet.etag]);
+  for (const follow of [false, true]) {
+    const reader = show.read({ follow });
+    const etags = [reader.etag];
+    for await (const _ of reader) if (etags.push(reader.etag) === 3) break;
+    expect(etags).toEqual(['new', quiet.etag!.replace(/\d+$/, '0'), bob.etag]);
+    expect(show.read({ from: reader.cursor }).etag).toBe(bob.etag);
+  }
+});
+
+test('every call refuses a version as its condition, even the current one', async () => {
+  await using scene = await Scene.startOneCluster();
+  await scene.source.admin.createTopic({ name: 'shows', streams: true });
+  const show = streamOf(scene.source);
+  const ifVersion = (await show.append('opened')).offset as never;
+  const batch = [{ key: show.name, value: 'x' }];
+  for (const call of [
+    () => show.append('x', { ifVersion }),
+    () => show.appendBatch([], { ifVersion }),
+    () => show.close({ ifVersion }),
+    () => show.trim(1, { ifVersion }),
+    () => show.delete({ ifVersion }),
+    () => scene.source.topic('shows', utf8).appendBatch(batch, { ifVersions: { [show.name]: ifVersion } }),
+  ]) {
+    await expect(call()).rejects.toMatchObject({ code: 'INVALID', message: expect.stringContaining('Pass the etag') });
+  }
 });
 
 test('a deletion with the tag of a lost record cancels no delayed record', async () => {

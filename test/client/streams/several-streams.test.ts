@@ -24,15 +24,16 @@ function append(keys: readonly string[], ifVersions: unknown, topic = 'shows', b
 const tailOf = async (): Promise<number> => (await client.topic('shows').tail()).offset;
 
 test('a batch is appended only if each named stream has its version', async () => {
-  const { offset } = await append(['a', 'a', 'b', 'c'], { b: 'new', a: 'new' });
-  const [a, b] = [offset! + 1, offset! + 2];
+  const { offset, etags } = await append(['a', 'a', 'b', 'c'], { b: 'new', a: 'new' });
+  const { a, b } = etags!;
+  expect(Object.values(etags!).map((etag) => Number(etag.split('-')[1]) - offset!)).toEqual([1, 2, 3]);
   await expect(append(['c', 'a', 'b', 'b'], { a, b: a })).rejects.toMatchObject({
     code: 'VERSION_CONFLICT',
     outcome: 'none',
-    message: `Stream "b" has version ${b}.`,
-    details: { version: b, records: '2' },
+    message: `Stream "b" has version ${offset! + 2}.`,
+    details: { version: offset! + 2, etag: b, records: '2' },
   });
-  await expect(append(['a', 'd'], { a, d: 0 })).rejects.toMatchObject({ details: { records: '1' } });
+  await expect(append(['a', 'd'], { a, d: a })).rejects.toMatchObject({ details: { etag: 'new', records: '1' } });
   expect(await tailOf()).toBe(offset! + 4);
   await append(['c', 'a', 'b'], { a, b });
 });
@@ -78,11 +79,11 @@ test('several streams need a topic with streams and one partition', async () => 
 
 test.for(['close', 'trim', 'delete'] as const)('%s() honors ifVersion', async (call) => {
   const stream = client.topic('shows', utf8).stream(call);
-  const stale = (await stream.append('a')).offset!;
-  const current = (await stream.append('b')).offset!;
-  const change = (options: object) => (call === 'trim' ? stream.trim(current, options) : stream[call](options));
+  const { etag: stale } = await stream.append('a');
+  const { etag: current, offset } = await stream.append('b');
+  const change = (options: object) => (call === 'trim' ? stream.trim(offset!, options) : stream[call](options));
   for (const ifVersion of [stale, 'new']) {
-    await expect(change({ ifVersion })).rejects.toMatchObject({ code: 'VERSION_CONFLICT' });
+    await expect(change({ ifVersion })).rejects.toMatchObject({ code: 'VERSION_CONFLICT', details: { etag: current } });
   }
   for (const options of [{ ifVersion: -1 }, { version: current }]) {
     await expect(change(options)).rejects.toMatchObject({ code: 'INVALID' });

@@ -130,9 +130,9 @@ describe('a stream', () => {
     const cart = client.topic('chats', json<number>()).stream('cart/1');
     const add = async (value: number): Promise<void> => {
       for (;;) {
-        const { state, version } = await cart.fold((sum, more) => sum + more, 0);
+        const { state, etag } = await cart.fold((sum, more) => sum + more, 0);
         try {
-          await cart.append(state + value - state, { ifVersion: version });
+          await cart.append(state + value - state, { ifVersion: etag });
           return;
         } catch (error) {
           if ((error as { code?: string }).code !== 'VERSION_CONFLICT') throw error;
@@ -158,8 +158,7 @@ describe('a stream', () => {
     expect(await join()).toMatchObject({ state: 'c', version: offset });
     await one.trim(offset! + 1);
     expect(await join()).toMatchObject({ state: '', version: offset });
-    const { version } = await join();
-    await one.append('d', { ifVersion: version });
+    await one.append('d', { ifVersion: (await join()).etag });
     expect((await join()).state).toBe('d');
     await expect(one.trim(-1)).rejects.toMatchObject({ code: 'INVALID' });
     await expect(chat().trim(0)).rejects.toMatchObject({ code: 'NOT_FOUND' });
@@ -169,9 +168,9 @@ describe('a stream', () => {
     const one = chat();
     const created = { key: one.name, value: '', headers: { 'logdrive.stream': 'create' } };
     await client.topic('chats', utf8).append(created);
-    const { state, version } = await one.fold((sum) => sum + 1, 0);
+    const { state, etag } = await one.fold((sum) => sum + 1, 0);
     expect(state).toBe(0);
-    await one.append('a', { ifVersion: version });
+    await one.append('a', { ifVersion: etag });
     await one.delete();
     expect((await one.fold((sum) => sum + 1, 0)).version).toBe('new');
   });

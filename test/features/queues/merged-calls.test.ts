@@ -100,7 +100,7 @@ describe('concurrent appends to streams', () => {
     expect(outcomes).toEqual(['ok', 'ok', 'CLOSED_STREAM none', 'ok']);
     const acks = await Promise.all(['first', 'kept', 'deleted'].map((name) => mails.stream(name).append('more')));
     await mails.stream('deleted').delete();
-    await mails.stream('kept').append('last', { ifVersion: acks[1]!.offset!, close: true });
+    await mails.stream('kept').append('last', { ifVersion: acks[1]!.etag, close: true });
     const records = await listOf(mails.stream('kept').read());
     expect(records.map((record) => record.value)).toEqual(['kept', 'more', 'last']);
   });

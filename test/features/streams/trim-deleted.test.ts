@@ -42,12 +42,12 @@ test('a live stream keeps its offsets and everything after it, until it is delet
   const it = await start(undefined, { nodes: 3 });
   await it.pass(1);
   const ann = it.topic.stream('ann');
-  const { offset } = await ann.append('hello');
+  const { offset, etag } = await ann.append('hello');
   expect(await it.pass()).toBe(offset);
   await it.broker.kill('leader', TOPIC);
   await it.broker.restart();
   expect(await it.pass()).toBe(offset);
-  await ann.append('again', { ifVersion: offset });
+  await ann.append('again', { ifVersion: etag });
   expect([await it.values('ann'), await it.values('ann', offset)]).toEqual([['hello', 'again'], ['again']]);
 
   await ann.delete();

@@ -23,13 +23,13 @@ async function setUp(options: TestBrokerOptions = {}, retention = {}) {
   await admin.createTopic({ name: 'customers', streams: true, retention });
   const customers = client.topic('customers', utf8);
   const ann = customers.stream('ann');
-  const version = (await ann.append('registered')).offset!;
+  const { offset: version, etag } = await ann.append('registered');
   const waiting = async (topic = 'customers') => await Array.fromAsync(admin.listLater(topic), ({ key }) => key);
   const log = async () => {
     const records = await Array.fromAsync(customers.subscribe({ to: 'tail', markers: true }));
     return records.map(({ key, value, marker }) => `${key} ${marker ?? value}`);
   };
-  return { broker, client, customers, ann, version, waiting, log };
+  return { broker, client, customers, ann, version, etag, waiting, log };
 }
 
 test('delete() cancels the delayed records of its stream alone, also under a new leader', async () => {
@@ -57,17 +57,17 @@ test('delete() cancels the delayed records of its stream alone, also under a new
 });
 
 test('a version conflict cancels nothing, and the same call finishes an interrupted deletion', async () => {
-  const { customers, ann, version, waiting, log } = await setUp();
+  const { customers, ann, version, etag, waiting, log } = await setUp();
   await ann.appendLater('timeout', HOUR);
-  await expect(ann.delete({ ifVersion: version + 1 })).rejects.toMatchObject({ code: 'VERSION_CONFLICT' });
+  await expect(ann.delete({ ifVersion: `${etag}1` })).rejects.toMatchObject({ code: 'VERSION_CONFLICT' });
   expect(await waiting()).toEqual(['ann']);
 
   const crash = new LogError('TIMEOUT');
   const cancel = vi.spyOn(WaitingOfStreams.prototype, 'cancel').mockRejectedValueOnce(crash);
   onTestFinished(() => cancel.mockRestore());
-  await expect(ann.delete({ ifVersion: version })).rejects.toMatchObject({ outcome: 'unknown' });
+  await expect(ann.delete({ ifVersion: etag })).rejects.toMatchObject({ outcome: 'unknown' });
   expect(await ann.info()).toMatchObject({ isClosed: true });
-  await ann.delete({ ifVersion: version });
+  await ann.delete({ ifVersion: etag });
   expect(await log()).toEqual(['ann registered', 'ann close', 'ann delete']);
   // A node of a later release must be able to finish the deletion, so the stored form of this header never changes.
   const [, closing] = (await customers.read({ markers: true })).records;
@@ -76,14 +76,14 @@ test('a version conflict cancels nothing, and the same call finishes an interrup
 });
 
 test('an append between the check of the version and the deletion cancels nothing', async () => {
-  const { ann, version, waiting } = await setUp();
+  const { ann, etag, waiting } = await setUp();
   await ann.appendLater('timeout', HOUR);
   const search = vi.spyOn(WaitingOfStreams.prototype, 'hasDelayed').mockImplementationOnce(async () => {
     await ann.append('paid', { close: true });
     return true;
   });
   onTestFinished(() => search.mockRestore());
-  await expect(ann.delete({ ifVersion: version })).rejects.toMatchObject({ code: 'VERSION_CONFLICT' });
+  await expect(ann.delete({ ifVersion: etag })).rejects.toMatchObject({ code: 'VERSION_CONFLICT' });
   expect(await waiting()).toEqual(['ann']);
 });
 
@@ -142,9 +142,9 @@ test('the record of an outbox arrives before the deletion', async () => {
 });
 
 test('a marker of the application cancels too, unless its append is conditional', async () => {
-  const { ann, version, waiting } = await setUp();
+  const { ann, etag, waiting } = await setUp();
   await ann.appendLater('timeout', HOUR);
-  await expect(ann.append('', { ...DELETION, ifVersion: version })).rejects.toThrow('Call delete() with ifVersion');
+  await expect(ann.append('', { ...DELETION, ifVersion: etag })).rejects.toThrow('Call delete() with ifVersion');
   expect(await waiting()).toEqual(['ann']);
   await ann.append('', DELETION);
   expect(await waiting()).toEqual([]);
@@ -156,7 +156,7 @@ test('BullMQ deletes its cells while the delayed records cannot be searched', as
   onTestFinished(() => search.mockRestore());
   const cells = new Cells(client, 'customers');
   expect(await cells.tryLocked('cleanup', async () => {})).toBe(true);
-  expect(await cells.read('lock/cleanup')).toMatchObject({ version: 'new' });
+  expect(await cells.read('lock/cleanup')).toMatchObject({ etag: 'new' });
 });
 
 test('a delayed marker cancels the records that are due after it', async () => {

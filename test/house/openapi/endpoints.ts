@@ -96,8 +96,8 @@ const PAGING = [
   query('waitMs', NUMBER, `How long to wait for a record at the tail, at most ${protocol.WAIT_MS_MAX}.`),
   header('Last-Event-ID', TEXT, 'Resumes server-sent events after this event.'),
 ];
-const IF_MATCH = header('If-Match', TEXT, 'The etag or version that the stream must have, in double quotes.');
 const IGNORED = 'Has no effect.';
+const IF_MATCH = header('If-Match', TEXT, 'The etag that the stream must have, in double quotes.');
 const TIME = 'ms or seconds since 1970, or a date such as 2026-12-01T08:00Z';
 /** Responses list only JSON, because a generated client may accept every listed type and then decode it as JSON. */
 const FOLLOWING =

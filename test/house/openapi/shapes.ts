@@ -136,7 +136,7 @@ interface Enqueued extends Partial<EnqueuedJob> {
 interface AppendRequest {
   records: NewRecord[];
   // For a map, generated Java clients would send `{}` with every append, which a node refuses.
-  /** For an append to a topic: the version that each of these streams must have, as an etag, an offset or `new`. */
+  /** For an append to a topic: the etag that each of these streams must have, or `new`. */
   ifVersions?: unknown;
 }
 
@@ -184,6 +184,8 @@ interface StreamPage {
   isClosed: boolean;
   /** Set if the stream that was being read is deleted. Only a request with `from` returns it. */
   isDeleted?: boolean;
+  /** The entity tag of the last record of this page, for `If-Match`. It is absent without records. */
+  etag?: string;
   /** The `from` of the next request. */
   cursor: string;
 }

@@ -28,7 +28,7 @@ interface Entry {
   readonly version: StreamVersion;
 }
 
-type Snapshots = Map<string, Folded<readonly number[]>>;
+type Snapshots = Map<string, Folded<number[]>>;
 
 export const SEVERAL_STREAMS: Workload = {
   name: 'several-streams',
@@ -51,6 +51,8 @@ export const SEVERAL_STREAMS: Workload = {
 
 class Accounts {
   readonly #context: WorkloadContext;
+  /** All folds share this state, and all commands change their states in place. */
+  readonly #initial: number[] = [];
   readonly #outcomes: ('acked' | 'refused' | undefined)[] = [];
   /** The offsets of the committed records of each transfer. */
   readonly #offsets = new Map<number, number[]>();
@@ -115,10 +117,17 @@ class Accounts {
 
   async #transfer({ sdk, world }: SimClient, names: readonly string[], snapshots: Snapshots): Promise<void> {
     const topic = sdk.topic(TOPIC, json<Entry>());
-    const ifVersions: Record<string, StreamVersion> = {};
-    for (const name of names) ifVersions[name] = await this.#fold(topic.stream(name), snapshots);
+    const ifVersions: Record<string, string> = {};
+    for (const name of names) await this.#fold(topic.stream(name), snapshots);
+    const folds = names.map((name) => snapshots.get(name)!);
     const transfer = this.#outcomes.push(undefined) - 1;
-    const records = names.map((key) => ({ key, value: { transfer, version: ifVersions[key]! } }));
+    const records = names.map((key, at) => {
+      const { state, version, etag } = folds[at]!;
+      // The snapshot must not count this transfer, which may be refused.
+      state.push(transfer);
+      ifVersions[key] = etag;
+      return { key, value: { transfer, version } };
+    });
     try {
       const { offset } = await topic.appendBatch(records, { ifVersions });
       this.#outcomes[transfer] = 'acked';
@@ -131,13 +140,17 @@ class Accounts {
     }
   }
 
-  async #fold(account: Stream<Entry>, snapshots: Snapshots): Promise<StreamVersion> {
+  async #fold(account: Stream<Entry>, snapshots: Snapshots): Promise<void> {
     const { name } = account;
     const acked = this.#acked.get(name) ?? 0;
-    const step = (all: readonly number[], { transfer }: Entry): readonly number[] => [...all, transfer];
-    const folded = await account.fold(step, [], { from: snapshots.get(name) });
+    const step = (all: number[], { transfer }: Entry): number[] => {
+      all.push(transfer);
+      return all;
+    };
+    const folded = await account.fold(step, this.#initial, { from: snapshots.get(name) });
     snapshots.set(name, folded);
-    const { state, version } = folded;
+    const { version } = folded;
+    const state = [...folded.state];
     if (version !== 'new' && version < acked)
       throw new Violation(`a fold of "${name}" ends at ${version}, before ${acked}`);
     this.#checks.push(() => {
@@ -146,7 +159,6 @@ class Accounts {
         `a fold of "${name}" has [${state}] at version ${version}, not [${this.#historyAt(version)}]`,
       );
     });
-    return version;
   }
 
   async #readLast(account: Stream<Entry>): Promise<void> {

@@ -69,12 +69,16 @@ async function writeOld({ sdk, random, world }: SimClient): Promise<void> {
   }
 }
 
+function versionOf(etag: string | undefined): Version | undefined {
+  return etag === undefined || etag === 'new' ? etag : Number(etag.split('-')[1]);
+}
+
 class Writer {
   readonly client: SimClient;
   readonly #oracle: StreamOracle;
   #made = 0;
   /** What it believes the streams to be at. */
-  readonly #versions = new Map<string, Version>();
+  readonly #etags = new Map<string, string>();
 
   constructor(client: SimClient, oracle: StreamOracle) {
     this.client = client;
@@ -92,7 +96,7 @@ class Writer {
       const call = this.#oracle.begin(name);
       try {
         if (what === 'append') await this.#append(call, stream, undefined);
-        else if (what === 'decide') await this.#append(call, stream, this.#versions.get(name) ?? 'new');
+        else if (what === 'decide') await this.#append(call, stream, this.#etags.get(name) ?? 'new');
         else if (what === 'read') await this.#read(call, stream);
         else if (what === 'info') await this.#describe(call, stream);
         else if (what === 'close') await stream.close().then(() => this.#oracle.closed(call));
@@ -105,22 +109,23 @@ class Writer {
     }
   }
 
-  async #append(call: StreamCall, stream: Stream<string>, ifVersion: Version | undefined): Promise<void> {
+  async #append(call: StreamCall, stream: Stream<string>, etag: string | undefined): Promise<void> {
     const { random, name } = this.client;
+    const ifVersion = versionOf(etag);
     const values = Array.from({ length: random.pick([1, 1, 1, 3]) }, () => `${name}.${this.#made++}`);
     // A long first value makes the batch large enough to be read from disk in two parts.
     if (values.length > 1) values[0] = values[0]!.padEnd(2_100, '.');
     const close = random.chance(0.03);
     this.#oracle.appending(values, ifVersion);
     try {
-      const { offset } = await stream.appendBatch(values, { ifVersion, close });
+      const { offset, etag: next } = await stream.appendBatch(values, { ifVersion: etag, close });
       this.#oracle.appended(call, values, offset === undefined || !close ? offset : offset - 1);
-      if (offset !== undefined) this.#versions.set(stream.name, offset);
+      if (next !== undefined) this.#etags.set(stream.name, next);
     } catch (error) {
       if (!LogError.is(error)) throw error;
       if (error.outcome === 'none') this.#oracle.refused(call, values, ifVersion, error);
       if (error.code === 'VERSION_CONFLICT') {
-        this.#versions.set(stream.name, error.details.version ?? 'new');
+        this.#etags.set(stream.name, error.details.etag!);
         this.#count('conflict');
       }
       if (error.code === 'CLOSED_STREAM') this.#count('closed');
@@ -129,7 +134,7 @@ class Writer {
   }
 
   async #read(call: StreamCall, stream: Stream<string>): Promise<void> {
-    const known = this.#versions.get(stream.name);
+    const known = versionOf(this.#etags.get(stream.name));
     const after = known === 'new' || this.client.random.chance(0.5) ? undefined : known;
     const seen: { offset: number; value: string | undefined }[] = [];
     for await (const { offset, value } of stream.read({ after, follow: false })) {
@@ -143,7 +148,7 @@ class Writer {
     const info = await stream.info();
     if (info.isDeleted === true) this.#oracle.gone(call);
     else this.#oracle.described(call, info);
-    this.#versions.set(stream.name, info.isDeleted === true ? 'new' : info.version);
+    this.#etags.set(stream.name, info.etag);
   }
 
   #count(what: string): void {

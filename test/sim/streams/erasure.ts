@@ -5,7 +5,9 @@
  * - No record that was acknowledged before the deletion began is committed after the stream's first deletion marker.
  * - A deletion that failed midway can be finished by the same call.
  */
+
 import { utf8 } from '../../../src/client/records/codec.ts';
+import type { StreamAck } from '../../../src/client/stream/stream.ts';
 import { MARKS } from '../../../src/partition/streams/index-range.ts';
 import { LogError, MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { orUndefined, type SimClient } from '../clients/client-world.ts';
@@ -91,7 +93,7 @@ class Customers {
       await Promise.all(timers);
       const { decided } = random.chance(0.3) ? await this.#prepare(it, name) : { decided: undefined };
       await it.sleep(random.below(200));
-      await this.#delete(it, name, first?.offset);
+      await this.#delete(it, name, first);
       await decided;
       world.done['stream erased'] = (world.done['stream erased'] ?? 0) + 1;
     }
@@ -110,12 +112,13 @@ class Customers {
     return { decided: it.sleep(it.random.below(600)).then(() => retry(it, [], commit)) };
   }
 
-  async #delete(it: SimClient, name: string, version: number | undefined): Promise<void> {
+  async #delete(it: SimClient, name: string, first: StreamAck | undefined): Promise<void> {
+    const { offset: version, etag } = first ?? {};
     const stream = it.sdk.topic(TOPIC, utf8).stream(name);
     const way = it.random.pick(WAYS);
     if (way === 'one version' && version !== undefined) {
       await retry(it, ['NOT_FOUND', 'VERSION_CONFLICT'], () =>
-        stream.delete({ ifVersion: version }).catch((error: unknown) => {
+        stream.delete({ ifVersion: etag }).catch((error: unknown) => {
           if (LogError.is(error) && error.code === 'VERSION_CONFLICT') this.#conflicts.set(name, version);
           throw error;
         }),

@@ -112,6 +112,10 @@ class Stream(BaseStream):
         """Return the current version: the offset of the last record, or "new"."""
         return await self._version()
 
+    async def etag(self) -> str:
+        """Return the current entity tag, for `if_version`. It is "new" if the stream does not exist."""
+        return await self._etag()
+
     async def close(self, *, if_version: Condition | None = None) -> None:
         """Close the stream: it takes no more records, and its readers end. Fails with NOT_FOUND if it has no record."""
         await self._close(if_version)
