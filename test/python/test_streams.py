@@ -238,6 +238,7 @@ def test_a_fold_protects_its_first_state_and_refuses_an_async_step(client, topic
     stream.append([2])
     assert [stream.fold(operator.iadd, initial, from_=first).state for _ in range(2)] == [[1, 2], [1, 2]]
     assert (initial, first.state) == ([], [1])
+    assert stream.fold(lambda _state, _value: initial, initial).state is not initial
 
     async def step(state, value):
         return state + value

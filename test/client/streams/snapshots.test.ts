@@ -134,6 +134,14 @@ describe('the step of a fold', () => {
     expect([initial, from.state]).toEqual([empty(), step(empty(), 'a')]);
   });
 
+  test('may start over by returning `initial`', async () => {
+    const initial: string[] = [];
+    const step = (all: string[], value: string) => (value === 'clear' ? initial : Object.assign(all, { [all.length]: value }));
+    const stream = newStream();
+    await stream.appendBatch(['a', 'clear', 'b']);
+    expect([(await stream.fold(step, initial)).state, initial]).toEqual([['b'], []]);
+  });
+
   test('gets a copy of a deep state with a cycle', async () => {
     type Link = { next?: Link };
     const last: Link = {};
