@@ -119,7 +119,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorRow>> = {
   RESULT_UNAVAILABLE: row('The job has completed, but its result is not stored.', 'Do not run the job again. Return JSON of at most 16 KiB, and read it before the history expires. If it is evicted early, raise `streams.memoryBytes`.', false, 'none', 410, 7),
   DECIDED: row('The prepared records already have the opposite verdict.', 'The first verdict is final. If the records were rolled back although the database has committed, prepare them again with the same `ref`, and commit them.', false, 'none', 409, 8),
   CLOSED_STREAM: row('The stream is closed.', 'Append to another stream, or delete this one first.', false, 'none', 409, 8),
-  VERSION_CONFLICT: row('The stream, user or issuer does not have the expected version.', 'Read the changes, then decide again. For a stream, the error has the version.', false, 'none', 412, 8),
+  VERSION_CONFLICT: row('The stream, user or issuer does not have the expected version.', 'Read the changes, then decide again. For a stream, the error has the etag and the version.', false, 'none', 412, 8),
   HAS_FORKS: row('The stream has forks that depend on its records.', 'Delete its forks first.', false, 'none', 409, 8),
   STREAMS_FULL: row('The node has no memory left for new streams.', 'Raise `streams.memoryBytes`, or add nodes and run `logdrive cluster balance`.', false, 'none', 507, 4),
   PRODUCER_FENCED: row('A producer with this id and a newer epoch has taken over, a new producer\'s epoch is already used, or a replay would cross the addition of partitions.', 'Stop this producer, or continue with a higher epoch.', false, 'unknown', 403, 8),

@@ -10,7 +10,7 @@ import { copyOfState } from './state-copy.ts';
 
 /** For each partition of a cached topic, the highest start that is known to be the work of `trimDeleted` alone. */
 const CONFIRMED_STARTS = new WeakMap<TopicInfo, number[]>();
-/** Private copies of the results of folds, by the result and by its state, which a caller may put into another object. */
+/** Private copies of results, by the result and by its state, which a caller may put into another object. */
 const ORIGINALS = new WeakMap<object, Snapshot<unknown>>();
 
 interface Snapshot<S> {

@@ -54,7 +54,9 @@ def etag_before(cursor: str, partition: int) -> str:
     part = next(part for part in cursor.split("~") if part.startswith(f"{partition}."))
     _, offset, _, log, *listed = part.split(".")
     version = int(offset) - 1
-    timelines = [each for each in zip(listed[::2], listed[1::2], strict=True) if not _NOTE.match(each[0])] or [(log, "0")]
+    timelines = [each for each in zip(listed[::2], listed[1::2], strict=True) if not _NOTE.match(each[0])] or [
+        (log, "0")
+    ]
     # The oldest timeline that is listed has inherited all earlier records.
     name = next((name for name, first in reversed(timelines) if int(first) <= version), timelines[0][0])
     return f"{name.partition('-')[2]}-{version}"
@@ -64,5 +66,7 @@ def check_etag(etag: object) -> str:
     """Return the condition of a stream, which must be an entity tag or "new"."""
     if isinstance(etag, str) and re.fullmatch(r"new|[0-9]+-[0-9]+", etag):
         return etag
-    remedy = "Pass the etag of a fold, a record or an append, because after a restore a version can match another record."
+    remedy = (
+        "Pass the etag of a fold, a record or an append, because after a restore a version can match another record."
+    )
     raise LogError("INVALID", f'The condition of a stream is an etag or "new", not {etag!r}. {remedy}')

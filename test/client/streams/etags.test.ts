@@ -25,7 +25,7 @@ async function restored(scene: Scene) {
   const show = streamOf(client);
   const bob = await show.append('held by bob', { ifVersion: opened.etag });
   expect(bob.offset).toBe(ann.version);
-  return { client, show, ann, bob, quiet };
+  return { client, show, opened, ann, bob, quiet };
 }
 
 test('the tag of a lost record is refused by every call, and that of its successor is accepted', async () => {
@@ -72,14 +72,14 @@ test('the tag of a surviving record holds, in one batch with a later record and 
 
 test('a reader and a list have the tag of each record, on both sides of the restore', async () => {
   await using scene = await Scene.start();
-  const { client, show, bob, quiet } = await restored(scene);
+  const { client, show, opened, bob, quiet } = await restored(scene);
   const listed = await Array.fromAsync(client.admin.listStreams('shows'));
   expect(listed.map(({ etag }) => etag)).toEqual([bob.etag, quiet.etag]);
   for (const follow of [false, true]) {
     const reader = show.read({ follow });
     const etags = [reader.etag];
     for await (const _ of reader) if (etags.push(reader.etag) === 3) break;
-    expect(etags).toEqual(['new', quiet.etag!.replace(/\d+$/, '0'), bob.etag]);
+    expect(etags).toEqual(['new', opened.etag, bob.etag]);
     expect(show.read({ from: reader.cursor }).etag).toBe(bob.etag);
   }
 });

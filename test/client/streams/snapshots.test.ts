@@ -136,7 +136,8 @@ describe('the step of a fold', () => {
 
   test('may start over by returning `initial`', async () => {
     const initial: string[] = [];
-    const step = (all: string[], value: string) => (value === 'clear' ? initial : Object.assign(all, { [all.length]: value }));
+    const step = (all: string[], value: string) =>
+      value === 'clear' ? initial : Object.assign(all, { [all.length]: value });
     const stream = newStream();
     await stream.appendBatch(['a', 'clear', 'b']);
     expect([(await stream.fold(step, initial)).state, initial]).toEqual([['b'], []]);

@@ -24,6 +24,7 @@ export type Results = { [Name in OperationName]: Name extends keyof HttpResults 
 interface HttpResults {
   cluster: Cluster;
   answerJob: ResultOf<'answerJob'> & { topic: string; queue: string; job: string; name: string };
+  listStreams: StreamList;
   describeStream: StreamInfo;
   closeStream: StreamInfo;
   trimStream: StreamInfo;
@@ -165,6 +166,16 @@ interface RecordPage {
   removedBefore?: number;
   /** With `removedBefore`: a reader that began at the start less than this long ago has missed no deletion. */
   removedAgoMs?: number;
+}
+
+interface StreamList extends Omit<ResultOf<'listStreams'>, 'streams'> {
+  streams: ListedStream[];
+}
+
+// @compat 0.12.0: its nodes list no etags.
+interface ListedStream extends Omit<ResultOf<'listStreams'>['streams'][number], 'etag'> {
+  /** The version as an entity tag. A node of 0.12.0 omits it. */
+  etag?: string;
 }
 
 interface StreamInfo extends Omit<ResultOf<'describeStream'>, 'etag'> {
