@@ -27,6 +27,7 @@ import {
   type GroupPartitionInfo,
   kindOf,
   LogError,
+  PROJECTION_NOTE,
   parseCursor,
   SESSION_MS_MAX,
   SESSION_MS_MIN,
@@ -192,7 +193,8 @@ export class ClientProjection<V, K, T> implements Projection {
   /** The positions of the group in all its topics. A group without any cannot be ahead of the database. */
   async #positions(): Promise<readonly GroupPartitionInfo[]> {
     const { partitions } = await this.#host.requests.run('describeGroup', { group: this.#options.group });
-    const positions = partitions.filter(({ next }) => next !== undefined);
+    // An added partition gets the position 0 from the coordinator, even if the projection has not begun.
+    const positions = partitions.filter(({ next = 0, note }) => next > 0 || note === PROJECTION_NOTE);
     this.#isConfirmed ||= positions.length === 0;
     return positions;
   }

@@ -75,6 +75,20 @@ test.for(['none', 'repeatable', 'strict'] as const)(
   },
 );
 
+test('a new projection without a setup begins although partitions were added while its database was down', async () => {
+  const it = await start();
+  it.db.exec('CREATE TABLE entries (key TEXT, value INTEGER)');
+  let isDown = true;
+  const database = it.through((run) => (isDown ? Promise.reject(new Error('connection refused')) : run()));
+  const projection = it.project({ database, setup: undefined as never });
+  await sleep(2_000);
+  await it.grow(2);
+  await sleep(2_000);
+  isDown = false;
+  await projection.caughtUp();
+  it.expectExact();
+});
+
 test('the topics of a group share one setup, also in tables that lack the row of the group', async () => {
   const it = await start();
   await it.write(1);
