@@ -58,7 +58,6 @@ const append: ByHand<AppendMessage> = {
       message.mirrorEpoch ??
       message.job ??
       message.isJobList ??
-      message.isMerged ??
       message.plainBytes) !== undefined,
   write(writer, { requestId, topic, partition, producer, redirect, timeoutMs }) {
     const { name, id } = checkedTopic(topic);

@@ -32,7 +32,7 @@ export class Runner {
   readonly #agenda: Agenda;
   readonly #passes: Background;
   readonly #warnings: HourlyWarnings;
-  /** The last back-off of each schedule whose attempts have failed since its last run. */
+  /** The number of retries of each schedule whose attempts have failed since its last run. */
   readonly #retries = new Map<string, number>();
   #seen: { readonly catalog: Catalog; readonly version: number; readonly access: AccessState } | undefined;
   #reportedBytes: number | undefined;

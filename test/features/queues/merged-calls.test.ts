@@ -28,11 +28,11 @@ async function setUp(streams: boolean, options: Parameters<typeof testBroker>[0]
 function watchLists(intercept?: (send: Append, ...call: Parameters<Append>) => void): () => number {
   const { append } = Connection.prototype;
   const spy = vi.spyOn(Connection.prototype, 'append').mockImplementation(function (this: Connection, ...call) {
-    if (call[0].isMerged === true && intercept !== undefined) intercept(append.bind(this), ...call);
+    if (call[0].isJobList === true && intercept !== undefined) intercept(append.bind(this), ...call);
     else append.apply(this, call);
   });
   onTestFinished(() => spy.mockRestore());
-  return () => spy.mock.calls.filter(([message]) => message.isMerged === true).length;
+  return () => spy.mock.calls.filter(([message]) => message.isJobList === true).length;
 }
 
 /** Enqueues the jobs, and returns everything that a program can see of them. */

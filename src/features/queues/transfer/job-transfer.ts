@@ -39,7 +39,7 @@ export async function exportJobs(context: QueueContext, fields: FieldsOf<'export
   const settings = expectQueue(topic, queue);
   const { partitions, originalPartitions = partitions } = settings;
   const { groupId } = partition;
-  const call = { groupId, queue, exportFrom: from, withOptions: true, view };
+  const call = { groupId, queue, exportFrom: from, view };
   const { head } = await ask(groupId, 'export-jobs', call, env.clock.monotonicMs() + REQUEST_MS);
   const jobs = head.page.jobs.map(({ copy, ...job }) => {
     if (copy === undefined || host.catalog.isDeleted(copy.group)) return { ...job, letter: undefined };

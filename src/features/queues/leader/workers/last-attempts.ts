@@ -4,7 +4,7 @@ import { offsetsOf, type Queue, rangesOf } from '../../machine/index.ts';
 import { attemptsOf, policyOf } from './retry-policy.ts';
 
 export interface LastAttempts {
-  /** Set with any jobs. Without it, a worker cannot tell empty lists from a leader that has none. */
+  /** The jobs that become dead if this delivery fails. */
   readonly lastAttempts?: readonly JobRange[] | undefined;
   /** The jobs whose attempts start over if this delivery stores a new step. */
   readonly lastAttemptsOfStep?: readonly JobRange[] | undefined;
