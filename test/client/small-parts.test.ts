@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { inspect } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { Fifo } from '../../src/base/fifo.ts';
-import { Backoff, operationBackoff } from '../../src/client/connection/backoff.ts';
+import { jitteredBackoff, operationBackoff } from '../../src/client/connection/backoff.ts';
 import { settingsOf } from '../../src/client/connection/options.ts';
 import { checkData } from '../../src/client/connection/received-data.ts';
 import { serverUrls } from '../../src/client/connection/server-url.ts';
@@ -153,7 +153,7 @@ describe('delays', () => {
   const options = { minDelayMs: 100, maxDelayMs: 10_000, factor: 2 };
 
   test('are random below a bound that doubles up to its maximum, and are short again after a success', () => {
-    const backoff = new Backoff({ next: () => 1, bytes: () => new Uint8Array() }, options);
+    const backoff = jitteredBackoff({ next: () => 1, bytes: () => new Uint8Array() }, options);
     expect(Array.from({ length: 9 }, () => backoff.next())).toEqual([
       100, 200, 400, 800, 1_600, 3_200, 6_400, 10_000, 10_000,
     ]);
@@ -162,7 +162,7 @@ describe('delays', () => {
   });
 
   test('may be 0 (full jitter), and are at least retryAfterMs', () => {
-    const backoff = new Backoff({ next: () => 0, bytes: () => new Uint8Array() }, options);
+    const backoff = jitteredBackoff({ next: () => 0, bytes: () => new Uint8Array() }, options);
     expect(backoff.next()).toBe(0);
     expect(backoff.next(750)).toBe(750);
   });

@@ -17,8 +17,6 @@ class Hidden {
 
 /** Texts that resemble the syntax around a long integer. */
 const text = fc.string({ unit: fc.constantFrom('"', '\\', ':', ',', '[', '-', '$', 'é', '9007199254740993') });
-/** JSON.parse() of Node.js 24.16 can confuse a key that has an escape with an earlier key that has a backslash. */
-const key = text.filter((name) => !name.includes('\\'));
 /** Numbers that are not written as long integers. */
 const finite = fc
   .double({ noNaN: true, noDefaultInfinity: true })
@@ -57,7 +55,7 @@ const treeOf = (leaf: fc.Arbitrary<unknown>): fc.Arbitrary<unknown> =>
       { maxDepth: 3 },
       leaf,
       fc.array(tie('tree'), { maxLength: 4 }),
-      fc.dictionary(key, tie('tree'), { maxKeys: 4, noNullPrototype: true }),
+      fc.dictionary(text, tie('tree'), { maxKeys: 4, noNullPrototype: true }),
     ),
   })).tree;
 /** Plain data with one such part somewhere in it. */

@@ -2,6 +2,7 @@
  * Delays between retries: exponential with full jitter, so that a thousand clients do not reconnect to a restarted node
  * at the same moment.
  */
+import { Backoff } from '../../base/backoff.ts';
 import type { Random } from '../../base/env.ts';
 import type { LogError } from '../../protocol/index.ts';
 
@@ -17,9 +18,13 @@ export interface BackoffOptions {
 /** Longest delay within one operation, as a fraction of its time limit. */
 const OPERATION_SHARE = 1 / 8;
 
+export function jitteredBackoff(random: Random, { minDelayMs, maxDelayMs, factor }: BackoffOptions): Backoff {
+  return new Backoff(minDelayMs, maxDelayMs, { factor, random });
+}
+
 export function operationBackoff(random: Random, options: BackoffOptions, timeoutMs: number): Backoff {
   const maxDelayMs = Math.max(options.minDelayMs, Math.min(options.maxDelayMs, timeoutMs * OPERATION_SHARE));
-  return new Backoff(random, { ...options, maxDelayMs });
+  return jitteredBackoff(random, { ...options, maxDelayMs });
 }
 
 /**
@@ -34,32 +39,4 @@ export function retryDelayMs(
   const delayMs = backoff.next(error.details.retryAfterMs);
   const isUnconnected = error.code === 'CONNECTION' || error.code === 'UNAUTHENTICATED';
   return isUnconnected ? Math.min(delayMs, requestTimeoutMs * OPERATION_SHARE) : delayMs;
-}
-
-export class Backoff {
-  readonly #random: Random;
-  readonly #options: BackoffOptions;
-  /** Bound of the next delay. */
-  #boundMs: number;
-
-  constructor(random: Random, options: BackoffOptions) {
-    this.#random = random;
-    this.#options = options;
-    this.#boundMs = options.minDelayMs;
-  }
-
-  /**
-   * The next delay in ms: random from 0 to the bound, which then grows; at least `atLeastMs`, the server's
-   * retryAfterMs.
-   */
-  next(atLeastMs = 0): number {
-    const boundMs = this.#boundMs;
-    this.#boundMs = Math.min(this.#options.maxDelayMs, boundMs * this.#options.factor);
-    return Math.max(atLeastMs, this.#random.next() * boundMs);
-  }
-
-  /** Call after a success, so that the next failure starts with a short delay again. */
-  reset(): void {
-    this.#boundMs = this.#options.minDelayMs;
-  }
 }

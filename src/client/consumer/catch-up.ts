@@ -7,7 +7,7 @@
  */
 import { sleep } from '../../base/sleep.ts';
 import { assert, type LogError, type TopicInfo } from '../../protocol/index.ts';
-import { Backoff, retryDelayMs } from '../connection/backoff.ts';
+import { jitteredBackoff, retryDelayMs } from '../connection/backoff.ts';
 import { asLogError } from '../connection/requests.ts';
 import type { PartitionReader, ReaderHost } from './partition-reader.ts';
 
@@ -81,7 +81,7 @@ export class CatchUp {
     const { host, topic, onChange } = this.#parts;
     const { platform, settings, hub } = host;
     const { signal } = this.#ended;
-    const backoff = new Backoff(platform.random, settings.backoff);
+    const backoff = jitteredBackoff(platform.random, settings.backoff);
     const sinceMs = platform.clock.monotonicMs();
     while (!signal.aborted) {
       const error = await request().then(() => undefined, asLogError);

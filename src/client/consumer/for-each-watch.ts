@@ -4,10 +4,8 @@
  */
 import { finishedWork } from '../callbacks/returned-work.ts';
 
-/** The methods that return a new array. Older runtimes lack some of them. */
-const DERIVING_METHODS = 'concat filter flat flatMap map slice splice toReversed toSorted toSpliced with'
-  .split(' ')
-  .filter((name) => name in Array.prototype);
+/** The methods that return a new array. */
+const DERIVING_METHODS = 'concat filter flat flatMap map slice splice toReversed toSorted toSpliced with'.split(' ');
 
 /** Calls a handler, and waits for its work, including the callbacks that it has passed to forEach() of `records`. */
 export async function finishedWith(records: readonly unknown[], handle: () => unknown): Promise<void> {

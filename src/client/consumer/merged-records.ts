@@ -17,7 +17,7 @@ import {
   shown,
   type TopicInfo,
 } from '../../protocol/index.ts';
-import { Backoff, retryDelayMs } from '../connection/backoff.ts';
+import { jitteredBackoff, retryDelayMs } from '../connection/backoff.ts';
 import { closedError } from '../connection/operation.ts';
 import { checkOptions } from '../connection/options.ts';
 import { asLogError } from '../connection/requests.ts';
@@ -138,7 +138,7 @@ export abstract class MergedRecords<V, K> implements RecordSource {
     }
     if (parts.size === 0) return;
     const { directory, platform, settings } = this.#host;
-    const backoff = new Backoff(platform.random, settings.backoff);
+    const backoff = jitteredBackoff(platform.random, settings.backoff);
     this.#checks++;
     while (!this.isClosed && this.failure === undefined) {
       try {

@@ -17,7 +17,7 @@ import {
   topicNameProblem,
 } from '../../protocol/index.ts';
 import type { Failures } from '../callbacks/failures.ts';
-import { Backoff, retryDelayMs } from '../connection/backoff.ts';
+import { jitteredBackoff, retryDelayMs } from '../connection/backoff.ts';
 import { checkOptions } from '../connection/options.ts';
 import { asLogError } from '../connection/requests.ts';
 import { utf8 } from '../records/codec.ts';
@@ -115,7 +115,7 @@ async function park(
 ): Promise<Copy | undefined> {
   const { platform, settings, hub } = host;
   const { topic, partition, offset } = origin;
-  const backoff = new Backoff(platform.random, settings.backoff);
+  const backoff = jitteredBackoff(platform.random, settings.backoff);
   const sinceMs = platform.clock.monotonicMs();
   const copies = copiesOf(record, origin);
   while (isWanted()) {

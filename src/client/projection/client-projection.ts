@@ -36,7 +36,7 @@ import {
 } from '../../protocol/index.ts';
 import { addLocalProjection, HANDLED_TIMEOUT_MS_MAX, whenHandled } from '../admin/when-handled.ts';
 import { finishedWork } from '../callbacks/returned-work.ts';
-import { Backoff } from '../connection/backoff.ts';
+import { jitteredBackoff } from '../connection/backoff.ts';
 import { closedError } from '../connection/operation.ts';
 import { checkOptions, integer } from '../connection/options.ts';
 import type { Cursor, StartAt } from '../connection/start-at.ts';
@@ -217,7 +217,7 @@ export class ClientProjection<V, K, T> implements Projection {
   /** Holds new partitions back until their cursors are loaded, however long the database is down. */
   async #begin(partitions: readonly number[]): Promise<void> {
     const { random, timers } = this.#host.platform;
-    const backoff = new Backoff(random, RETRY);
+    const backoff = jitteredBackoff(random, RETRY);
     const gained = partitions.map((partition) => this.#consumer.ownedOf(partition)!);
     const waiting = (): OwnedPartition[] => gained.filter((owned) => isActive(owned) && !this.#places.has(owned));
     for (let attempt = 1; waiting().length > 0; attempt++) {

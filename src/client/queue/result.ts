@@ -8,7 +8,7 @@ import {
   partitionOfKey,
   stringifyExact,
 } from '../../protocol/index.ts';
-import { Backoff, retryDelayMs } from '../connection/backoff.ts';
+import { jitteredBackoff, retryDelayMs } from '../connection/backoff.ts';
 import type { StreamHost } from '../stream/stream.ts';
 import { bytesOf } from './job-value.ts';
 
@@ -47,7 +47,7 @@ async function poll(
   signal: AbortSignal | undefined,
 ): Promise<JobStatus> {
   const { requests, platform, settings } = host;
-  const backoff = new Backoff(platform.random, settings.backoff);
+  const backoff = jitteredBackoff(platform.random, settings.backoff);
   for (;;) {
     try {
       // Any other node forwards the call and its answer. That is cheaper than opening a connection, though.

@@ -5,9 +5,11 @@
  * A job is buffered here only briefly. If it has not started by then, it is returned, so that an idle worker gets it.
  * See lead-time.ts. A serial worker also returns the jobs behind it, which would otherwise start first.
  */
+
+import type { Backoff } from '../../base/backoff.ts';
 import type { Random, TimerHandle } from '../../base/env.ts';
 import { isForQueue, LogError, type TopicInfo } from '../../protocol/index.ts';
-import { Backoff, retryDelayMs } from '../connection/backoff.ts';
+import { jitteredBackoff, retryDelayMs } from '../connection/backoff.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import type { ReceivedBatch } from '../connection/received-data.ts';
 import { asLogError } from '../connection/requests.ts';
@@ -115,7 +117,7 @@ export class TakenJobs<V, K> {
     this.#sharing = sharing;
     this.#changes = sharing?.changes ?? new Changes();
     const { random, timers } = host.platform;
-    this.#backoff = new Backoff(random, host.settings.backoff);
+    this.#backoff = jitteredBackoff(random, host.settings.backoff);
     this.#stopWatching = host.directory.watch(ref.topic, (topic) => this.#onTopic(topic));
     this.#stopTracking = host.platform.trackWorker?.(ref.topic, ref.queue);
     this.#ticks = timers.every(TICK_MS, () => this.#tick());
