@@ -1,3 +1,5 @@
+/** Runs tasks for many items with a limit on their concurrency. */
+
 export const REQUESTS_AT_ONCE = 64;
 
 type Task<T, R> = (item: T) => Promise<R | undefined>;

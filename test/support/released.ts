@@ -77,7 +77,9 @@ const LAYOUT_0_1 = {
   modules: ['logdrive', 'logdrive/client'],
 } as const;
 
-const RELEASES = {
+export type Version = `0.${1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9 | 10 | 11 | 12}.0`;
+
+const RELEASES: Readonly<Record<Version, Release>> = {
   '0.1.0': { commit: '1eaa5c1d4163751bc2d9f9c8eaa404059ede02f4', ...LAYOUT_0_1 },
   '0.2.0': { commit: 'dd9967bfa4384f1787e1ef2691650a63a8ad6bdc', ...LAYOUT_0_2 },
   '0.3.0': { commit: 'b13f5f27f1490f9baf29b1d81a5ae7c502f3386d', ...LAYOUT_0_2 },
@@ -90,9 +92,7 @@ const RELEASES = {
   '0.10.0': { commit: '0c875a3e7cad17b9d74eac9733d11ef68ac49893', ...LAYOUT },
   '0.11.0': { commit: '557c54635ce7230217b9983525512f0ea01a5636', ...LAYOUT },
   '0.12.0': { commit: 'e857234d6336e26035fcd6cfbfe664bb80014ab9', ...LAYOUT },
-} satisfies Record<string, Release>;
-
-export type Version = keyof typeof RELEASES;
+};
 
 /** Oldest first. */
 export const VERSIONS = Object.keys(RELEASES) as readonly Version[];

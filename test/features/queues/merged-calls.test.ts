@@ -3,6 +3,7 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Connection } from '../../../src/client/connection/connection.ts';
 import { connect, LogError, type NewJob, utf8 } from '../../../src/client/index.ts';
+import { readBatchHeader } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { outcomeOf } from '../../client/support/setup.ts';
 import { listOf } from '../../support/copies.ts';
@@ -24,15 +25,20 @@ async function setUp(streams: boolean, options: Parameters<typeof testBroker>[0]
   return { broker, client, admin, mails };
 }
 
+/** These tests enqueue single jobs, so a list of several comes from merged calls. */
+function isMerged([message, batch]: Parameters<Connection['append']>): boolean {
+  return message.isJobList === true && readBatchHeader(batch).recordCount > 1;
+}
+
 /** @returns the function that counts the merged lists so far. */
 function watchLists(intercept?: (send: Append, ...call: Parameters<Append>) => void): () => number {
   const { append } = Connection.prototype;
   const spy = vi.spyOn(Connection.prototype, 'append').mockImplementation(function (this: Connection, ...call) {
-    if (call[0].isJobList === true && intercept !== undefined) intercept(append.bind(this), ...call);
+    if (isMerged(call) && intercept !== undefined) intercept(append.bind(this), ...call);
     else append.apply(this, call);
   });
   onTestFinished(() => spy.mockRestore());
-  return () => spy.mock.calls.filter(([message]) => message.isJobList === true).length;
+  return () => spy.mock.calls.filter(isMerged).length;
 }
 
 /** Enqueues the jobs, and returns everything that a program can see of them. */
