@@ -28,7 +28,7 @@ describe('crc32cPortable', () => {
 
   test('equals the checksum of Node.js at every length and alignment', () => {
     const below = randomBelow(SEED);
-    const bytes = randomBytes(below, 100_000);
+    const bytes = randomBytes(below, 4096);
     for (let length = 0; length < 200; length++) {
       const at = below(16);
       const part = bytes.subarray(at, at + length);

@@ -7,6 +7,7 @@ export interface Runtime {
   readonly WebAssembly?: object | undefined;
   /** Replaces built-in modules, by name. */
   readonly modules?: Readonly<Record<string, object>>;
+  readonly arch?: string;
 }
 
 /** What a Content Security Policy without `wasm-unsafe-eval` leaves of WebAssembly. */
@@ -22,13 +23,13 @@ export const REFUSING_WEBASSEMBLY: object = {
 export function privateCopies<Exports>(path: string): (runtime: Runtime) => Exports {
   const define = { 'import.meta.url': JSON.stringify(import.meta.url) };
   const { outputFiles } = buildSync({ entryPoints: [path], bundle: true, write: false, platform: 'node', define });
-  const run = new Function('module', 'require', 'WebAssembly', outputFiles[0]!.text);
+  const run = new Function('module', 'require', 'WebAssembly', 'process', outputFiles[0]!.text);
   const require = createRequire(import.meta.url);
   return (runtime) => {
-    const { modules } = runtime;
+    const { modules, arch = process.arch } = runtime;
     const module = { exports: undefined as Exports };
     const webAssembly = 'WebAssembly' in runtime ? runtime.WebAssembly : Reflect.get(globalThis, 'WebAssembly');
-    run(module, (name: string) => modules?.[name] ?? require(name), webAssembly);
+    run(module, (name: string) => modules?.[name] ?? require(name), webAssembly, { arch });
     return module.exports;
   };
 }
