@@ -47,6 +47,9 @@ function shellOf(value: object): object | undefined {
 }
 
 function hasCode(object: object): boolean {
-  const fields = Object.values(Object.getOwnPropertyDescriptors(object));
-  return fields.some((field) => !('value' in field) || typeof field.value === 'function');
+  // Object.getOwnPropertyDescriptors() would take longer than the rest of the copy.
+  return Object.getOwnPropertyNames(object).some((name) => {
+    const field = Object.getOwnPropertyDescriptor(object, name)!;
+    return !('value' in field) || typeof field.value === 'function';
+  });
 }
