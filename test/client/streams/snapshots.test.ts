@@ -202,6 +202,19 @@ test('an empty batch appends nothing, and checks its condition', async () => {
   await expect(stream.appendBatch([], { ifVersion: etag })).rejects.toMatchObject(conflict({ etag: 'new' }));
 });
 
+test('a reader that starts after an offset has no etag before its first record', async () => {
+  const stream = newStream();
+  const first = await stream.append('a');
+  const read = async () => {
+    const reader = stream.read({ after: first.offset, follow: false });
+    await listOf(reader);
+    return reader.etag;
+  };
+  await expect(read()).rejects.toMatchObject({ code: 'INVALID', message: expect.stringContaining('no etag') });
+  const second = await stream.append('b');
+  expect(await read()).toBe(second.etag);
+});
+
 test('`from: null` is no `from`', async () => {
   await client.admin.createTopic({ name: 'nulls', streams: true });
   const topic = client.topic('nulls', utf8);
