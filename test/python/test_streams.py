@@ -277,6 +277,20 @@ def test_a_fold_equals_a_replay_whatever_commands_do_with_their_states(client, t
     assert empty == {"items": []}
 
 
+def test_a_command_does_not_change_the_parts_of_initial_that_a_step_has_returned(client, topic):
+    empty = {"is_new": True, "items": []}
+
+    def evolve(_cart, _event):
+        return {**empty, "is_new": False}
+
+    stream = client.stream(topic, "ann")
+    stream.append("opened")
+    folded = stream.fold(evolve, empty)
+    folded.state["items"].append("of this cart")
+    assert client.stream(topic, "bob").fold(evolve, empty).state == {"is_new": True, "items": []}
+    assert stream.fold(evolve, empty, from_=folded).state == {"is_new": False, "items": []}
+
+
 def test_a_fold_of_a_trimmed_stream_needs_its_snapshot(client, topic):
     stream = client.stream(topic, "sum")
     stream.append(1)

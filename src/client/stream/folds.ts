@@ -10,7 +10,7 @@ import { copyOfState } from './state-copy.ts';
 
 /** For each partition of a cached topic, the highest start that is known to be the work of `trimDeleted` alone. */
 const CONFIRMED_STARTS = new WeakMap<TopicInfo, number[]>();
-/** Private copies of results, by the result and by its state, which a caller may put into another object. */
+/** The private originals of results, by the result and by its state, which a caller may put into another object. */
 const ORIGINALS = new WeakMap<object, Snapshot<unknown>>();
 
 interface Snapshot<S> {
@@ -32,10 +32,13 @@ export function snapshotCursorOf(from: unknown): CursorParts | undefined {
   throw new LogError('INVALID', `The cursor of the snapshot does not belong to its version ${version}.`);
 }
 
-/** Returns a result that stays a correct snapshot, also as JSON, when its caller changes the state. */
-export function asSnapshot<Result extends Snapshot<unknown>>(result: Result): Result {
-  const { state } = result;
-  const original = { ...result, state: copyOfState(state) };
+/**
+ * Returns a result that stays a correct snapshot, also as JSON, when its caller changes the state. The caller gets the
+ * copy, because a step may have put parts of `initial`, or of another constant, into the original.
+ */
+export function asSnapshot<Result extends Snapshot<unknown>>(original: Result): Result {
+  const state = copyOfState(original.state);
+  const result = { ...original, state };
   ORIGINALS.set(result, original);
   if (typeof state === 'object' && state !== null) ORIGINALS.set(state, original);
   return Object.defineProperty(result, 'toJSON', { value: () => original });

@@ -143,6 +143,17 @@ describe('the step of a fold', () => {
     expect([(await stream.fold(step, initial)).state, initial]).toEqual([['b'], []]);
   });
 
+  test('may return parts of `initial`, which a command does not change then', async () => {
+    const initial = { isNew: true, items: [] as string[] };
+    const open = () => ({ ...initial, isNew: false });
+    const stream = newStream();
+    await stream.append('opened');
+    const from = await stream.fold(open, initial);
+    from.state.items.push('of this cart');
+    expect((await newStream().fold(open, initial)).state).toEqual({ isNew: true, items: [] });
+    expect((await stream.fold(open, initial, { from })).state).toEqual({ isNew: false, items: [] });
+  });
+
   test('gets a copy of a deep state with a cycle', async () => {
     type Link = { next?: Link };
     const last: Link = {};
