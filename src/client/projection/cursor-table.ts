@@ -1,8 +1,8 @@
 /**
- * The rows of one projection in the table `logdrive_cursors`: one for each partition that it has begun, and one without
+ * The rows of one projection in the table `logdrive_cursors`: one for each partition that it has begun, and two without
  * a topic for its group. Only the application deletes rows, together with its tables.
  *
- * Invariant: the group's row commits only while the application's tables have no record of the group. Either the group
+ * Invariant: the row BEGUN commits only while the application's tables have no record of the group. Either the group
  * has no position, which it saves before its first record, or the setup has just created the tables.
  */
 import { LogError } from '../../protocol/index.ts';
@@ -25,6 +25,9 @@ export interface CursorTableParts<T> {
 const TABLE = 'logdrive_cursors';
 const COLUMNS =
   'projection text, topic text, part integer, cursor text NOT NULL, PRIMARY KEY (projection, topic, part)';
+/** The column `part` of a group's own rows. A topic without a setup may begin the group, so these are two facts. */
+const BEGUN = 0;
+const SET_UP = 1;
 
 export class CursorTable<T> {
   readonly #parts: CursorTableParts<T>;
@@ -41,7 +44,7 @@ export class CursorTable<T> {
   /** Returns all cursors, after it has created the table and the rows of these partitions if they are missing. */
   async load(partitions: readonly number[]): Promise<StoredCursors> {
     const stored = await this.#readOrCreate();
-    // @compat 0.12.0: its processes run the setup unless partition 0 has a row.
+    // A setup runs only together with the row of its topic's partition 0.
     const wanted = [...new Set([0, ...partitions])].sort((a, b) => a - b);
     if (wanted.every((partition) => stored.has(partition))) return stored;
     const hasPositions = await this.#parts.hasPositions();
@@ -67,25 +70,32 @@ export class CursorTable<T> {
     const group = literal(this.#parts.group);
     const insert = (rows: string): Work<StoredCursors> =>
       this.#query(transaction, `INSERT INTO ${TABLE} VALUES ${rows} ON CONFLICT DO NOTHING RETURNING part, cursor`);
-    // A second process waits here until the setup has committed.
-    if ((yield* insert(`(${group}, '', 0, '')`)).size > 0) {
+    // A second process waits here until the first one has committed.
+    function* claim(part: number): Work<boolean> {
+      return (yield* insert(`(${group}, '', ${part}, '')`)).size > 0;
+    }
+    let isLost = false;
+    if (yield* claim(BEGUN)) {
       // A group that 0.12.0 has set up has only the rows of its partitions.
       const begun = `SELECT part, cursor FROM ${TABLE} WHERE projection = ${group} AND topic <> '' LIMIT 1`;
-      if ((yield* this.#query(transaction, begun)).size === 0) yield* this.#setUp(transaction, hasPositions);
+      if ((yield* this.#query(transaction, begun)).size > 0) yield* claim(SET_UP);
+      else isLost = hasPositions;
     }
-    yield* insert(partitions.map((partition) => `(${this.#key}, ${partition}, '')`).join(', '));
+    const added = yield* insert(partitions.map((partition) => `(${this.#key}, ${partition}, '')`).join(', '));
+    const isSetupDue = this.#parts.setup !== undefined && (yield* claim(SET_UP));
+    if (added.has(0) && (isSetupDue || isLost)) yield* this.#setUp(transaction, isLost);
     return yield* this.read(transaction);
   }
 
-  *#setUp(transaction: T, hasPositions: boolean): Work<void> {
+  *#setUp(transaction: T, isLost: boolean): Work<void> {
     const { group, setup } = this.#parts;
     const gone = `Group "${group}" has run before, but the table ${TABLE} has no row of it.`;
     try {
       if (setup !== undefined) yield* setup(transaction);
     } catch (cause) {
-      throw hasPositions ? new Error(`${gone} Its setup failed`, { cause }) : cause;
+      throw isLost ? new Error(`${gone} Its setup failed`, { cause }) : cause;
     }
-    if (!hasPositions || (yield* this.#failsIfRepeated(transaction))) return;
+    if (!isLost || (yield* this.#failsIfRepeated(transaction))) return;
     throw fatalError(
       `${gone} A schema tool may have dropped that table. The projection has stopped, because it could store records ` +
         'twice. Restore those rows, or empty its tables and delete the group: docs/databases.md#migrations.',

@@ -107,6 +107,31 @@ test('the topics of a group share one setup, also in tables that lack the row of
   it.expectExact();
 });
 
+test('a setup runs although a topic without one has begun its group', async () => {
+  const it = await start();
+  await it.admin.createTopic({ name: 'second' });
+  const second = it.broker.client().topic('second', json<number>());
+  await using first = second.project({ group: GROUP, database: sqlite(it.db) }, insert);
+  await first.caughtUp();
+  await second.append({ key: 'ann', value: ++it.written.count });
+  await it.write(1);
+  it.project();
+  for (const topic of ['accounts', 'second']) await it.admin.whenHandled(GROUP, { topic }, { timeoutMs: 60_000 });
+  it.expectExact();
+});
+
+test('a setup that a running topic has gained later does not run for an added partition', async () => {
+  const it = await start();
+  it.db.exec('CREATE TABLE entries (key TEXT, value INTEGER)');
+  const first = it.project({ setup: undefined as never });
+  await first.caughtUp();
+  await first.drain();
+  await it.grow(2);
+  it.project();
+  await it.admin.whenHandled(GROUP, ALL, { timeoutMs: 60_000 });
+  it.expectExact();
+});
+
 test('batches that exceed the time limit are halved between appends, and grow again', async () => {
   const it = await start();
   const append = (count: number) =>
