@@ -273,9 +273,7 @@ export class ClientProjection<V, K, T> implements Projection {
     const sinceMs = clock.monotonicMs();
     try {
       const isMoved = await this.#transactions.run(work, { timeoutMs });
-      if (clock.monotonicMs() - sinceMs < timeoutMs * REGROWTH_SHARE) {
-        owned.recordsMax = Math.max(owned.recordsMax, 2 * Math.min(count, owned.recordsMax));
-      }
+      if (clock.monotonicMs() - sinceMs < timeoutMs * REGROWTH_SHARE) owned.recordsMax *= 2;
       return isMoved;
     } catch (error) {
       if (LogError.is(error) && error.code === 'TIMEOUT') {

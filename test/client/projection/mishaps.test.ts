@@ -132,6 +132,30 @@ test('a setup that a running topic has gained later does not run for an added pa
   it.expectExact();
 });
 
+test('quick batches of one record restore the time limit of a large append', async () => {
+  const it = await start();
+  const limits = new Set<number>();
+  const { transaction } = limited(it.waiting);
+  const database: ProjectionDatabase<DatabaseSync> = {
+    ...it.waiting,
+    transaction(work, limit) {
+      limits.add(limit!.timeoutMs);
+      return transaction(work, limit);
+    },
+  };
+  const delaysMs = [1_500];
+  const projection = it.project({ database, timeoutMs: 1_000 }, async (records, db) => {
+    await sleep(delaysMs.pop() ?? 0);
+    insert(records, db);
+  });
+  for (const count of [...Array<number>(10).fill(1), 500]) {
+    await it.open().appendBatch(Array.from({ length: count }, () => ({ key: 'ann', value: ++it.written.count })));
+    await projection.caughtUp();
+  }
+  it.expectExact();
+  expect([...limits]).toEqual([1_000]);
+});
+
 test('batches that exceed the time limit are halved between appends, and grow again', async () => {
   const it = await start();
   const append = (count: number) =>
