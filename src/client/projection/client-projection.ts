@@ -142,7 +142,7 @@ export class ClientProjection<V, K, T> implements Projection {
       transactions: this.#transactions,
       group,
       topic,
-      setup: setup && ((transaction) => this.#finished(setup(transaction))),
+      setup: setup && ((transaction) => this.#setUp(transaction, setup)),
       hasPositions: async () => (await this.#positions()).length > 0,
     });
     const removeLocal = addLocalProjection(host.requests, {
@@ -297,6 +297,7 @@ export class ClientProjection<V, K, T> implements Projection {
       callbacks.close();
     }
     try {
+      yield* this.#transactions.restoreSettings(transaction);
       if (yield* move(OPEN + from, to)) return true;
     } catch (cause) {
       const remedy = 'If the handler catches the error of a statement, put that statement into a savepoint.';
@@ -305,6 +306,11 @@ export class ClientProjection<V, K, T> implements Projection {
     // The handler has rolled back, and its later statements were outside the transaction.
     yield* move(from, OPEN + from);
     return false;
+  }
+
+  *#setUp(transaction: T, setup: (transaction: T) => unknown): Work<void> {
+    yield* this.#finished(setup(transaction));
+    yield* this.#transactions.restoreSettings(transaction);
   }
 
   /** Work that has begun stays in its transaction, even if it ends the projection by being asynchronous. */

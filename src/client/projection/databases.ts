@@ -11,6 +11,8 @@ export interface ProjectionDatabase<T> {
   transaction<R>(work: (transaction: T) => Promise<R>, limit?: TransactionLimit): Promise<R>;
   /** Runs a statement without parameters, and returns its rows. */
   query(transaction: T, sql: string): Promise<readonly object[]> | readonly object[];
+  /** Undoes a handler's change of the search path or role, so that the transaction can reach the table of cursors. */
+  restoreSettings?(transaction: T): unknown;
   /** Set by sqlite(). The `work` of a projection then returns its result without a promise. */
   readonly isSynchronous?: boolean;
 }
@@ -54,20 +56,21 @@ export function postgres<C extends PostgresClient>(pool: PostgresPool<C>): Proje
   if (typeof pool?.connect !== 'function' || 'connectionParameters' in pool) {
     throw new LogError('INVALID', 'postgres() needs a Pool of the package pg. A single Client cannot reconnect.');
   }
-  /** That of the first connection. Other users of the pool may change the search path of theirs. */
-  let searchPath: string | undefined;
+  /** Sets the search path and role of the first connection. Handlers and other users of the pool may change theirs. */
+  let restore: string | undefined;
   async function begin(client: C, timeoutMs: number): Promise<void> {
-    searchPath ??= ((await client.query('SHOW search_path')).rows[0] as { search_path: string }).search_path;
+    restore ??= await statementThatRestores(client);
     // The server must end the transaction of a process that hangs or is cut off, whose locks would stop its successor.
     // It also does not notice a closed connection while a statement waits for a lock.
     await client.query(`BEGIN;
       SET LOCAL idle_in_transaction_session_timeout = ${timeoutMs};
       SET LOCAL statement_timeout = ${timeoutMs};
       SET LOCAL client_min_messages = warning;
-      SELECT set_config('search_path', ${literal(searchPath)}, true)`);
+      ${restore}`);
   }
   return {
     query: async (client, sql) => (await client.query(sql)).rows,
+    restoreSettings: (client) => restore && client.query(restore),
     async transaction(work, limit) {
       const client = await pool.connect();
       // A lost connection also fails the next statement. Without a listener, it would end the process.
@@ -109,6 +112,12 @@ export function postgres<C extends PostgresClient>(pool: PostgresPool<C>): Proje
       }
     },
   };
+}
+
+async function statementThatRestores(client: PostgresClient): Promise<string> {
+  const { rows } = await client.query("SELECT current_setting('search_path') AS path, current_setting('role') AS role");
+  const { path, role } = rows[0] as { path: string; role: string };
+  return `SELECT set_config('search_path', ${literal(path)}, true), set_config('role', ${literal(role)}, true)`;
 }
 
 function ignore(): void {}

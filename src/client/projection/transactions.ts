@@ -53,4 +53,8 @@ export class Transactions<T> {
   query(transaction: T, sql: string): Work<readonly object[]> {
     return awaited(this.#database.query(transaction, sql));
   }
+
+  restoreSettings(transaction: T): Work<unknown> {
+    return awaited(this.#database.restoreSettings?.(transaction));
+  }
 }

@@ -10,7 +10,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { json, postgres as postgresDatabase } from '../../../src/client/index.ts';
+import { json, type PostgresClient, postgres as postgresDatabase } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { HAS_POSTGRES, type Postgres, startPostgres, whileLocked } from '../../support/postgres.ts';
@@ -184,6 +184,32 @@ describe.skipIf(!HAS_POSTGRES || !hasTools(...LIBRARIES.map(({ tool }) => tool))
     await push('');
     await expectStop(running, GONE);
   });
+
+  test.for(['search_path = tenant', 'ROLE tenant'])(
+    'commits after a handler has sent SET LOCAL %s',
+    async (setting) => {
+      await using other = await startPostgres();
+      await other.pool.query(`CREATE ROLE tenant; CREATE SCHEMA AUTHORIZATION tenant; ${SALES!.replace('sales', 'tenant.sales')};
+      GRANT INSERT ON tenant.sales TO tenant`);
+      const broker = await testBroker({ listen: true });
+      onTestFinished(() => broker.stop());
+      const client = broker.client();
+      await client.admin.createTopic({ name: 'orders' });
+      const orders = client.topic('orders', json<number>());
+      await orders.appendBatch([{ value: 1 }, { value: 2 }]);
+      const database = postgresDatabase<PostgresClient>(other.pool as never);
+      const enter = (db: PostgresClient) => db.query(`SET LOCAL ${setting}`);
+      await using projection = orders.project({ group: 'sales', database, setup: enter }, async (records, db) => {
+        await enter(db);
+        for (const { value } of records) await db.query(`INSERT INTO sales VALUES (${value}, 5)`);
+      });
+      await Promise.race([
+        projection.done,
+        client.admin.whenHandled('sales', { topic: 'orders' }, { timeoutMs: HANG_MS }),
+      ]);
+      expect((await other.pool.query('SELECT id FROM tenant.sales ORDER BY id')).rows).toEqual([{ id: 1 }, { id: 2 }]);
+    },
+  );
 
   test('keeps its search path on a connection whose path the application has changed', async () => {
     await using other = await startPostgres();
