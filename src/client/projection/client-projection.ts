@@ -433,7 +433,7 @@ function checkArguments<T>(options: ProjectionOptions<T>, handler: unknown): voi
   }
   if (typeof handler !== 'function') refuse('a function as its handler', handler);
   if (setup !== undefined && typeof setup !== 'function') refuse('a function as its setup', setup);
-  if (from !== undefined && from !== 'earliest') refuse("'earliest' as its from", from);
+  if ((from ?? 'earliest') !== 'earliest') refuse("'earliest' as its from", from);
   const isAsync = [handler, setup].some((callback) => kindOf(Object(callback)) === 'AsyncFunction');
   if (isAsync && database.isSynchronous === true) throw new LogError('INVALID', MUST_BE_SYNCHRONOUS);
 }

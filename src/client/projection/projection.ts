@@ -16,7 +16,7 @@ export interface ProjectionOptions<T>
   /** Creates the tables. It commits once for each group, together with the first cursor. */
   readonly setup?: (transaction: T) => unknown;
   /** Lets a new projection start although the topic has lost its first records. Without it, that fails. */
-  readonly from?: 'earliest';
+  readonly from?: 'earliest' | null;
   /** The time limit of a transaction in ms, after which its batch is halved. Default: `sessionMs`, at most 30000. */
   readonly timeoutMs?: number;
 }

@@ -280,6 +280,7 @@ test("a topic that has lost unhandled records stops it, unless a new projection 
   await expect(it.project({ from: 'earliest' }).done).rejects.toMatchObject(trimmed);
   const setup = (): void => it.db.exec('DELETE FROM entries');
   await expect(it.project({ group: 'v2', setup }).caughtUp()).rejects.toMatchObject(trimmed);
+  await expect(it.project({ group: 'null', setup, from: null }).caughtUp()).rejects.toMatchObject(trimmed);
   await it.project({ group: 'v3', setup, from: 'earliest' }).caughtUp();
   expect(it.rows()).toHaveLength(16);
 });
