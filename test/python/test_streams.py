@@ -291,6 +291,22 @@ def test_a_command_does_not_change_the_parts_of_initial_that_a_step_has_returned
     assert stream.fold(evolve, empty, from_=folded).state == {"is_new": False, "items": []}
 
 
+def test_a_state_that_cannot_be_copied_is_a_result_but_no_snapshot(client, topic):
+    class Fields(dict):
+        # copy.deepcopy() gets a KeyError when it looks for __deepcopy__.
+        __getattr__ = dict.__getitem__
+
+    def evolve(items, event):
+        return [*items, Fields(event)]
+
+    stream = client.stream(topic, "ann")
+    stream.append({"name": "tea"})
+    folded = stream.fold(evolve, [])
+    assert folded.state[0].name == "tea"
+    with fails_with("INVALID"):
+        stream.fold(evolve, [], from_=folded)
+
+
 def test_a_fold_of_a_trimmed_stream_needs_its_snapshot(client, topic):
     stream = client.stream(topic, "sum")
     stream.append(1)
