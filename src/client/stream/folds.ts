@@ -4,7 +4,15 @@
  * Invariant: a step, and the caller of fold(), may change their state in place. No other fold starts at that object.
  */
 import { keepsLiveRecords } from '../../protocol/fold-start.ts';
-import { type CursorParts, kindOf, LogError, parseCursor, shown, type TopicInfo } from '../../protocol/index.ts';
+import {
+  type CursorParts,
+  isPlainObject,
+  kindOf,
+  LogError,
+  parseCursor,
+  shown,
+  type TopicInfo,
+} from '../../protocol/index.ts';
 import { isPromise } from '../records/schema.ts';
 import { copyOfState } from './state-copy.ts';
 
@@ -16,6 +24,8 @@ const ORIGINALS = new WeakMap<object, Snapshot<unknown>>();
 interface Snapshot<S> {
   readonly state: S;
   readonly cursor?: string | undefined;
+  /** Set in the JSON of a snapshot whose state JSON cannot represent. */
+  readonly isLossy?: boolean;
 }
 
 /** Returns the position of the option `from`, or undefined if it reflects no record. @throws LogError INVALID */
@@ -41,11 +51,31 @@ export function asSnapshot<Result extends Snapshot<unknown>>(original: Result): 
   const result = { ...original, state };
   ORIGINALS.set(result, original);
   if (typeof state === 'object' && state !== null) ORIGINALS.set(state, original);
-  return Object.defineProperty(result, 'toJSON', { value: () => original });
+  const toJSON = (): Result => (survivesJson(original.state) ? original : { ...original, isLossy: true });
+  return Object.defineProperty(result, 'toJSON', { value: toJSON });
+}
+
+function survivesJson(state: unknown): boolean {
+  // The loop also visits the parts that it adds, and each part only once.
+  const parts = new Set([state]);
+  for (const part of parts) {
+    if (typeof part === 'number' && !Number.isFinite(part)) return false;
+    if (typeof part !== 'object' || part === null) continue;
+    if (!Array.isArray(part) && !isPlainObject(part)) return false;
+    for (const field of Object.values(part)) parts.add(field);
+  }
+  return true;
 }
 
 /** Returns a copy of the state that the snapshot had at its cursor. @throws LogError INVALID */
 export function resumedState<S>(snapshot: Snapshot<S>): S {
+  if (snapshot.isLossy === true) {
+    const what = 'The snapshot was stored as JSON, which has changed a part of its state, such as a Date, Map or Set.';
+    throw new LogError(
+      'INVALID',
+      `${what} Keep only plain data in the state, or restore those parts and delete isLossy.`,
+    );
+  }
   const original = ORIGINALS.get(snapshot) ?? ORIGINALS.get(snapshot.state as object);
   const state = (original?.cursor === snapshot.cursor ? original! : snapshot).state as S;
   if (state === undefined) {

@@ -42,6 +42,20 @@ const ROWS: readonly Row[] = [
 ];
 
 describe('a fold from a snapshot', () => {
+  test.each([new Set(['a']), new Date(7), Number.NaN])(
+    'refuses JSON that has changed %o, unless it is restored',
+    async (part) => {
+      const stream = newStream();
+      await stream.append('a');
+      const step = (): { parts: unknown[] } => ({ parts: [part] });
+      const folded = await stream.fold(step, { parts: [] });
+      const stored = JSON.parse(JSON.stringify(folded));
+      await expect(stream.fold(step, { parts: [] }, { from: stored })).rejects.toThrow('was stored as JSON');
+      const { isLossy: _, ...restored } = { ...stored, state: step() };
+      expect(await stream.fold(step, { parts: [] }, { from: restored })).toEqual(folded);
+    },
+  );
+
   test.for(ROWS)('of a stream that %s gives %j', async ([, expected, change]) => {
     const stream = newStream();
     await stream.appendBatch(['a', 'b']);
