@@ -29,8 +29,7 @@ export function sdkVerbs(face: Face, node: string, client: Client): Verbs {
     },
     tail: async (name, partition) => (await topic(name).tail(partition)).offset,
     producer(name, identity): NumberedProducer {
-      // The previous client has no such option, and always replays.
-      const producer = topic(name).producer(face === 'previous client' ? identity : { ...identity, replay: true });
+      const producer = topic(name).producer({ ...identity, replay: true });
       return { send: (value) => producer.send({ value, partition: 0 }), close: () => producer.close() };
     },
     close: () => client.close(),
