@@ -57,6 +57,8 @@ function adviceOf(error: LogError, command: string): string {
   if (code === 'NOT_FOUND' && command.startsWith('logdrive transaction ')) return 'See logdrive transaction ls.';
   // A commit holds the group's positions, and no replica lags.
   if (code === 'NOT_YET' && details.group !== undefined) return 'Try again, and see logdrive transaction ls.';
+  // The group is a projection, so another name would not help.
+  if (code === 'WRONG_KIND' && details.topic !== undefined) return 'See docs/databases.md#rebuilding-in-place.';
   // The advice in the table assumes that the operation may have taken effect.
   const isHarmless = outcome === 'none' && (code === 'TIMEOUT' || code === 'ABORTED');
   return isHarmless ? 'Nothing was changed. Try again.' : ERROR_TABLE[code].advice;

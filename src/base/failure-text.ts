@@ -16,14 +16,18 @@ export function describeFailure(failure: PartitionFailure): string {
 }
 
 /** The sentences that tell an operator how to find the record that fails, and how to get past it. */
-export function adviceOnFailure({ records, message, isStalled, isFatal }: PartitionFailure): readonly string[] {
+export function adviceOnFailure(row: Pick<GroupPartitionInfo, 'failure' | 'note'>): readonly string[] {
+  if (row.failure === undefined) return [];
+  const { records, message, isStalled, isFatal } = row.failure;
   if (isStalled === true) return [];
   // In JavaScript, only a record that cannot be decoded is fatal, and its error has no further cause to show.
   const isMute = message === undefined && !(isFatal === true && records?.badOffset !== undefined);
   return [
     ...(isMute ? ['To see the message, pass reportMessages to run(), or report_messages in Python.'] : []),
     ...(records?.badOffset === undefined ? ['To find the record, set maxRecords or max_records to 1.'] : []),
-    'Fix the handler, or set bad records aside: docs/client-reference.md#giving-up-on-a-record.',
+    isOfProjection(row)
+      ? 'Fix the handler, or make it ignore the record: docs/reference/client/groups.md#projections.'
+      : 'Fix the handler, or set bad records aside: docs/client-reference.md#giving-up-on-a-record.',
   ];
 }
 

@@ -73,7 +73,7 @@ export function GroupFailures({ client, caller, groups }: Session & { groups: re
             ))}
             {rows.length > FAILURES_MAX && <li>The groups’ pages list {rows.length - FAILURES_MAX} more.</li>}
           </ul>
-          <p class="quiet">{[...new Set(rows.flatMap(({ failure }) => adviceOnFailure(failure)))].join(' ')}</p>
+          <p class="quiet">{[...new Set(rows.flatMap(adviceOnFailure))].join(' ')}</p>
         </section>
       )}
       {isHidden && <p class="quiet">The failures of consumers require the “read” permission on their topic.</p>}
