@@ -3,7 +3,11 @@
  * a topic for its group. Only the application deletes rows, together with its tables.
  *
  * Invariant: the row BEGUN commits only while the application's tables have no record of the group. Either the group
- * has no position, which it saves before its first record, or the setup has just created the tables.
+ * has no position, which it saves before its first record, or it has never begun in this database.
+ *
+ * The database proves the latter in two ways: it has no other table, or it has a register that lacks the group. The
+ * register is the rows without a projection. Only a group that finds no other table opens it, and each group that
+ * begins afterwards is entered. So the first setup in an empty database does not stop the other groups.
  */
 import { LogError } from '../../protocol/index.ts';
 import { literal } from './databases.ts';
@@ -28,6 +32,12 @@ const COLUMNS =
 /** The column `part` of a group's own rows. A topic without a setup may begin the group, so these are two facts. */
 const BEGUN = 0;
 const SET_UP = 1;
+/** Each query finds a table other than the cursors, in any schema. */
+const OTHER_TABLE = {
+  postgres: `SELECT 1 FROM pg_class WHERE relkind IN ('r', 'p', 'f') AND relname <> '${TABLE}'
+    AND relnamespace NOT IN ('pg_catalog'::regnamespace, 'information_schema'::regnamespace) LIMIT 1`,
+  sqlite: `SELECT 1 FROM pragma_table_list WHERE type <> 'view' AND name <> '${TABLE}' AND name NOT GLOB 'sqlite_*'`,
+};
 
 export class CursorTable<T> {
   readonly #parts: CursorTableParts<T>;
@@ -67,53 +77,39 @@ export class CursorTable<T> {
   }
 
   *#begin(transaction: T, partitions: readonly number[], hasPositions: boolean): Work<StoredCursors> {
+    const { setup } = this.#parts;
     const group = literal(this.#parts.group);
-    const insert = (rows: string): Work<StoredCursors> =>
-      this.#query(transaction, `INSERT INTO ${TABLE} VALUES ${rows} ON CONFLICT DO NOTHING RETURNING part, cursor`);
     // A second process waits here until the first one has committed.
-    function* claim(part: number): Work<boolean> {
-      return (yield* insert(`(${group}, '', ${part}, '')`)).size > 0;
-    }
-    let isLost = false;
-    if (yield* claim(BEGUN)) {
+    const claim = (part: number): Work<StoredCursors> =>
+      this.#insert(transaction, `VALUES (${group}, '', ${part}, '')`);
+    if ((yield* claim(BEGUN)).size > 0) {
       // A group that 0.12.0 has set up has only the rows of its partitions.
       const begun = `SELECT part, cursor FROM ${TABLE} WHERE projection = ${group} AND topic <> '' LIMIT 1`;
-      if ((yield* this.#query(transaction, begun)).size > 0) yield* claim(SET_UP);
-      else isLost = hasPositions;
+      const hasRows = (yield* this.#query(transaction, begun)).size > 0;
+      const isNew = yield* this.#register(transaction, group);
+      if (hasRows) yield* claim(SET_UP);
+      else if (hasPositions && (!isNew || setup === undefined)) throw cursorsLost(this.#parts.group);
     }
-    const added = yield* insert(partitions.map((partition) => `(${this.#key}, ${partition}, '')`).join(', '));
-    const isSetupDue = this.#parts.setup !== undefined && (yield* claim(SET_UP));
-    if (added.has(0) && (isSetupDue || isLost)) yield* this.#setUp(transaction, isLost);
+    const rows = partitions.map((partition) => `(${this.#key}, ${partition}, '')`);
+    const added = yield* this.#insert(transaction, `VALUES ${rows.join(', ')}`);
+    if (setup !== undefined && (yield* claim(SET_UP)).size > 0 && added.has(0)) yield* setup(transaction);
     return yield* this.read(transaction);
   }
 
-  *#setUp(transaction: T, isLost: boolean): Work<void> {
-    const { group, setup } = this.#parts;
-    const gone = `Group "${group}" has run before, but the table ${TABLE} has no row of it.`;
-    try {
-      if (setup !== undefined) yield* setup(transaction);
-    } catch (cause) {
-      throw isLost ? new Error(`${gone} Its setup failed`, { cause }) : cause;
-    }
-    if (!isLost || (yield* this.#failsIfRepeated(transaction))) return;
-    throw fatalError(
-      `${gone} A schema tool may have dropped that table. The projection has stopped, because it could store records ` +
-        'twice. Restore those rows, or empty its tables and delete the group: docs/databases.md#migrations.',
-    );
+  /** Enters the group into the register, if there is one. @returns whether it has certainly never begun here. */
+  *#register(transaction: T, group: string): Work<boolean> {
+    // SQLite has no Boolean type.
+    const truth = yield* this.#query(transaction, 'SELECT 0 AS part, CAST(1 = 1 AS text) AS cursor');
+    const otherTable = OTHER_TABLE[truth.get(0) === '1' ? 'sqlite' : 'postgres'];
+    const isEmpty = (yield* this.#transactions.query(transaction, otherTable)).length === 0;
+    if (isEmpty) yield* this.#insert(transaction, "VALUES ('', '', 0, '')");
+    const entry = `SELECT '', ${group}, 0, '' FROM ${TABLE} WHERE projection = '' AND topic = ''`;
+    return (yield* this.#insert(transaction, entry)).size > 0 || isEmpty;
   }
 
-  /** A setup that also succeeds on existing tables, as with IF NOT EXISTS, does not prove that they are new. */
-  *#failsIfRepeated(transaction: T): Work<boolean> {
-    const { setup } = this.#parts;
-    if (setup === undefined) return false;
-    yield* this.#transactions.query(transaction, 'SAVEPOINT logdrive_setup');
-    try {
-      yield* setup(transaction);
-      return false;
-    } catch {
-      yield* this.#transactions.query(transaction, 'ROLLBACK TO SAVEPOINT logdrive_setup');
-      return true;
-    }
+  /** @returns the rows that were missing. */
+  #insert(transaction: T, rows: string): Work<StoredCursors> {
+    return this.#query(transaction, `INSERT INTO ${TABLE} ${rows} ON CONFLICT DO NOTHING RETURNING part, cursor`);
   }
 
   /** Reading comes first, because an administrator may have created the table for a user who cannot. */
@@ -136,4 +132,12 @@ export class CursorTable<T> {
     const rows = (yield* this.#transactions.query(transaction, sql)) as readonly { part: unknown; cursor: string }[];
     return new Map(rows.map(({ part, cursor }) => [Number(part), cursor]));
   }
+}
+
+function cursorsLost(group: string): LogError {
+  return fatalError(
+    `Group "${group}" has run before, but the table ${TABLE} has no row of it. A schema tool may have dropped that ` +
+      'table. The projection has stopped, because it could store records twice. Restore those rows, or empty its ' +
+      'tables (drop them if its setup creates them) and delete the group: docs/databases.md#migrations.',
+  );
 }

@@ -7,7 +7,11 @@ import { fatalError } from './fatal-error.ts';
 
 /** A database with PostgreSQL's or SQLite's SQL. `T` is its handle for a transaction. */
 export interface ProjectionDatabase<T> {
-  /** Commits if `work` resolves, and rolls back otherwise. It must reject unless the commit has succeeded. */
+  /**
+   * Commits if `work` resolves, and rolls back otherwise. It must reject unless the commit has succeeded. Once `work`
+   * has rejected, every further statement on `T` must fail, as on a closed connection. A handler's other callbacks can
+   * still be running, and a statement after the ROLLBACK would commit by itself.
+   */
   transaction<R>(work: (transaction: T) => Promise<R>, limit?: TransactionLimit): Promise<R>;
   /** Runs a statement without parameters, and returns its rows. */
   query(transaction: T, sql: string): Promise<readonly object[]> | readonly object[];
@@ -45,7 +49,11 @@ export interface SqliteConnection {
   readonly isTransaction?: boolean;
   readonly inTransaction?: boolean;
   exec(sql: string): unknown;
-  prepare(sql: string): { readonly reader?: boolean; all(): readonly unknown[] };
+  prepare(sql: string): {
+    readonly reader?: boolean;
+    setReturnArrays?(isEnabled: boolean): unknown;
+    all(): readonly unknown[];
+  };
 }
 
 /** PostgreSQL's warning about a BEGIN inside a transaction. */
@@ -85,7 +93,7 @@ export function postgres<C extends PostgresClient>(pool: PostgresPool<C>): Proje
       // The COMMIT that follows a handler's BEGIN would commit a part of the batch.
       const onNotice = ({ code }: { readonly code?: string | undefined }): void => {
         if (code !== NESTED_BEGIN) return;
-        const remedy = 'Use a savepoint, or let your ORM begin the transactions: docs/databases.md.';
+        const remedy = 'Use a savepoint: docs/databases.md#nested-transactions.';
         refusal = fatalError(`The handler or setup of a projection must not begin a transaction. ${remedy}`);
         close();
       };
@@ -140,6 +148,7 @@ export function sqlite<D extends SqliteConnection>(db: D): ProjectionDatabase<D>
     isSynchronous: true,
     query(_, sql) {
       const statement = db.prepare(sql);
+      statement.setReturnArrays?.(false);
       if (statement.reader !== false) return statement.all() as readonly object[];
       db.exec(sql);
       return [];

@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { skipCommandOf } from '../../../src/base/failure-text.ts';
+import { errorLines } from '../../../bin/cli/exit.ts';
+import { adviceOnFailure, skipCommandOf } from '../../../src/base/failure-text.ts';
 import { json, type ProjectionDatabase, sqlite } from '../../../src/client/index.ts';
 import { CHECK_MS } from '../../../src/client/projection/client-projection.ts';
-import { eventually } from '../../support/eventually.ts';
 import { insert, type Records, start } from './support/entries.ts';
 
 const GROUP = "ann's";
@@ -48,32 +48,48 @@ test.for([
   await expect(it.admin.whenHandled(GROUP, ALL, { timeoutMs: 0 })).rejects.toMatchObject({ code: 'TIMEOUT' });
 });
 
-test.for(['none', 'repeatable', 'strict'] as const)(
-  'with the setup %s, lost cursors repeat no record',
-  async (kind) => {
-    const it = await start(2);
-    await it.write(1);
-    const first = it.project();
-    await first.caughtUp();
-    await first.drain();
-    // Another projection has created the table again.
-    it.db.exec('DELETE FROM logdrive_cursors');
-    const repeatable = (): void => it.db.exec('CREATE TABLE IF NOT EXISTS entries (key TEXT, value INTEGER)');
-    const second = it.project(
-      { none: { setup: undefined as never }, repeatable: { setup: repeatable }, strict: {} }[kind],
-    );
-    if (kind === 'strict')
-      await eventually(() => /no row of it.*already exists/.test(it.warnings().join()), { what: 'the report' });
-    else await expect(second.done).rejects.toMatchObject(refusal('has no row of it'));
-    it.expectExact();
+const REPEATABLE = 'CREATE TABLE IF NOT EXISTS entries (key TEXT, value INTEGER)';
+const INDEXED = `${REPEATABLE}; CREATE INDEX keys ON entries (key)`;
 
-    await second.drain();
-    it.db.exec('DELETE FROM entries');
-    await it.admin.deleteGroup(GROUP);
-    await it.project({ setup: repeatable }).caughtUp();
-    it.expectExact();
-  },
-);
+test.for([
+  ['no setup', undefined, 'DROP TABLE logdrive_cursors'],
+  ['a repeatable setup', REPEATABLE, 'DELETE FROM logdrive_cursors'],
+  ['a setup that only adds an index', INDEXED, 'DROP TABLE logdrive_cursors'],
+  ['only its own rows deleted', REPEATABLE, "DELETE FROM logdrive_cursors WHERE projection = 'ann''s'"],
+] as const)('with %s, lost cursors repeat no record', async ([, sql, loss]) => {
+  const it = await start(2);
+  await it.write(1);
+  const first = it.project();
+  await first.caughtUp();
+  await first.drain();
+  it.db.exec(loss);
+  const options = { setup: (sql && (() => it.db.exec(sql))) as never };
+  const second = it.project(options);
+  await expect(second.caughtUp()).rejects.toMatchObject(refusal('has no row of it'));
+  it.expectExact();
+
+  await second.drain();
+  it.db.exec('DELETE FROM entries');
+  await it.admin.deleteGroup(GROUP);
+  await it.project(options).caughtUp();
+  it.expectExact();
+});
+
+test('all projections of a database in memory are rebuilt after a restart, also if it returns arrays', async () => {
+  const it = await start();
+  await it.write(1);
+  for (const returnArrays of [false, true]) {
+    using db = new DatabaseSync(':memory:', { returnArrays });
+    for (const group of ['first', 'second']) {
+      const setup = (): void => db.exec(`CREATE TABLE ${group} (value INTEGER)`);
+      await using projection = it.project({ group, database: sqlite(db), setup }, (records) => {
+        for (const { value } of records) db.exec(`INSERT INTO ${group} VALUES (${value})`);
+      });
+      await Promise.race([projection.caughtUp(), sleep(20_000)]);
+      expect(db.prepare(`SELECT value FROM ${group}`).all()).toHaveLength(it.written.count);
+    }
+  }
+});
 
 test('a new projection without a setup begins although partitions were added while its database was down', async () => {
   const it = await start();
@@ -257,6 +273,7 @@ test('a stuck projection is offered no skip and refuses a reset, also if its pos
   const [row] = (await it.admin.describeGroup(GROUP, { details: true })).partitions;
   expect(row!.failure).toMatchObject({ records: { count: 1 } });
   expect(skipCommandOf(GROUP, row!)).toBeUndefined();
+  expect(adviceOnFailure(row!).at(-1)).toContain('groups.md#projections');
   await stuck.drain();
   for (const dryRun of [true, false]) {
     await expect(it.admin.resetGroup(GROUP, { to: 'latest', dryRun })).rejects.toMatchObject({
@@ -264,4 +281,6 @@ test('a stuck projection is offered no skip and refuses a reset, also if its pos
       message: expect.stringContaining('make its handler ignore that record'),
     });
   }
+  const refused = await it.admin.resetGroup(GROUP, { to: 'latest' }).catch(errorLines);
+  expect(refused).toContainEqual(expect.stringContaining('#rebuilding-in-place'));
 });

@@ -129,6 +129,19 @@ describe.skipIf(!HAS_POSTGRES || !hasTools(...LIBRARIES.map(({ tool }) => tool))
       await it.expectEachOnce(it.start());
     });
 
+    if (library.engine === 'postgres') {
+      test('stores nothing that a callback writes after another one has thrown', async () => {
+        const it = await prepare(library);
+        await it.allowRepeats();
+        await it.append(5);
+        const late = it.start('late');
+        await said(late, 'late write ended', 2);
+        await late.stop('SIGKILL');
+        expect(await it.stored()).toEqual([]);
+        await it.expectEachOnce(it.start());
+      });
+    }
+
     test("waits for a migration's lock, and leaves no sessions behind", async () => {
       const it = await prepare(library);
       await it.allowRepeats();
@@ -210,6 +223,32 @@ describe.skipIf(!HAS_POSTGRES || !hasTools(...LIBRARIES.map(({ tool }) => tool))
       expect((await other.pool.query('SELECT id FROM tenant.sales ORDER BY id')).rows).toEqual([{ id: 1 }, { id: 2 }]);
     },
   );
+
+  test('rebuilds all groups of an empty database, and stops beside a table that it may have filled', async () => {
+    await using other = await startPostgres();
+    await using broker = await testBroker({ listen: true });
+    const client = broker.client();
+    await client.admin.createTopic({ name: 'orders' });
+    const orders = client.topic('orders', json<number>());
+    await orders.append({ value: 1 });
+    const database = postgresDatabase<PostgresClient>(other.pool as never);
+    async function catchUp(group: string): Promise<void> {
+      const setup = (db: PostgresClient) =>
+        db.query(`CREATE TABLE IF NOT EXISTS app.${group} (id integer); CREATE INDEX ${group}_id ON app.${group} (id)`);
+      await using projection = orders.project({ group, database, setup }, async (records, db) => {
+        for (const { value } of records) await db.query(`INSERT INTO app.${group} VALUES (${value})`);
+      });
+      await Promise.race([projection.done, projection.caughtUp()]);
+    }
+    for (let round = 0; round < 2; round++) {
+      await other.pool.query('DROP SCHEMA IF EXISTS app CASCADE; DROP TABLE IF EXISTS logdrive_cursors');
+      await other.pool.query('CREATE SCHEMA app');
+      await Promise.all(['sales', 'totals'].map(catchUp));
+    }
+    await other.pool.query('DROP TABLE logdrive_cursors; DROP INDEX app.sales_id');
+    await expect(catchUp('sales')).rejects.toThrow(GONE);
+    expect((await other.pool.query('TABLE app.sales UNION ALL TABLE app.totals')).rows).toEqual([{ id: 1 }, { id: 1 }]);
+  });
 
   test('keeps its search path on a connection whose path the application has changed', async () => {
     await using other = await startPostgres();

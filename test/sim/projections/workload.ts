@@ -164,7 +164,7 @@ class Bookings {
         drain = () => projection.drain().catch(none);
         await projection.done.catch((error) => {
           const hasMetDrop = changes % 2 === 1 || changes < this.#cursorChanges;
-          if (hasMetDrop && !this.#hasSetup && error.code === 'INVALID') return;
+          if (hasMetDrop && error.code === 'INVALID') return;
           if (!isDrained) this.#anomalies.add('stopped', `a process ended with ${error}`);
         });
       },

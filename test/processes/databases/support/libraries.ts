@@ -12,6 +12,8 @@ export interface Library {
   readonly engine: 'postgres' | 'sqlite';
   /** A function `(db, work)` that calls `work` in the library's own transaction. */
   readonly nest: string;
+  /** A handler without a savepoint, if the example's handler has one. */
+  readonly write?: string;
   /** What a projection does with that transaction. */
   readonly nesting: 'stores' | 'stops' | 'retries';
 }
@@ -56,7 +58,8 @@ export const LIBRARIES: readonly Library[] = [
     name: 'Nested transactions',
     tool: 'drizzle',
     engine: 'postgres',
-    nest: '(tx, work) => tx.transaction(work)',
+    nest: '(db, work) => transactionOf(db).transaction(() => work(db))',
+    write: '(records, db) => transactionOf(db).insert(sales).values(records.map(({ value }) => value))',
     nesting: 'stores',
   },
   {
@@ -88,7 +91,7 @@ export const contract = defineContract({ requiredCapabilities: [...postgres15, .
 }));`;
 
 /** MISHAP selects what happens around the example's handler. The wrappers stay synchronous if that handler is. */
-const surroundings = (folder: string, nest: string): string => `
+const surroundings = (folder: string, { nest, write = 'handle' }: Library): string => `
 import { connect, json } from 'logdrive/client';
 process.chdir(${JSON.stringify(folder)});
 const { LOGDRIVE_SERVER, MISHAP, TIMEOUT_MS } = process.env;
@@ -102,6 +105,13 @@ const mishaps = {
   none: (handle, records, db) => handle(records, db),
   kill: (handle, records, db) => after(handle(records, db), () => process.kill(process.pid, 'SIGKILL')),
   nest: (handle, records, db) => nest(db, (inner) => handle(records, inner)),
+  late: (handle, records, db) =>
+    Promise.all([
+      Promise.reject(new Error('another callback')),
+      new Promise((resolve) => setTimeout(resolve, 50))
+        .then(() => (${write})(records, db))
+        .finally(() => console.log('late write ended')),
+    ]),
   catch: (handle, records, db) =>
     after(handle(records, db), () => {
       try {
@@ -120,9 +130,10 @@ const orders = {
 `;
 
 /** @returns the path of the program. */
-export function writeProgram(folder: string, { name, tool, engine, nest }: Library): string {
+export function writeProgram(folder: string, library: Library): string {
+  const { name, tool, engine } = library;
   const pool = engine === 'postgres' && name !== 'pg' ? blocksOf('pg')[0]!.split('const projection')[0] : '';
-  const source = [surroundings(folder, nest), pool, blocksOf(name)[0], 'await projection.done;'].join('\n');
+  const source = [surroundings(folder, library), pool, blocksOf(name)[0], 'await projection.done;'].join('\n');
   const client = pathToFileURL(resolve('dist/src/client/index.js')).href;
   const files = {
     'package.json': '{ "type": "module" }',
