@@ -346,7 +346,7 @@ class Client(ScheduleCalls):
         It raises TIMEOUT when it has waited `timeout_ms` for the next record. For the `on_` options, see `subscribe`.
         """
         limits = Limits(stop, timeout_ms)
-        screen = screen_for(self._transport, self._topics, topic, on_undecodable)
+        screen = screen_for(self._topics, topic, on_undecodable)
         missed = MissedDeletions(on_missed_deletions)
         return _Records(
             partition_reader(self._transport, topic, partition, offset, from_, follow, level, limits, screen, missed)
@@ -382,7 +382,7 @@ class Client(ScheduleCalls):
             keep_key_order: Start a partition that was added to the topic only after the records that preceded it.
         """
         limits = Limits(stop, timeout_ms)
-        screen = screen_for(self._transport, self._topics, topic, on_undecodable, group)
+        screen = screen_for(self._topics, topic, on_undecodable, group)
         missed = MissedDeletions(on_missed_deletions, group)
         return Subscription(
             Member(self._transport, topic, group, start, session_ms, limits, on_trimmed, screen, missed, keep_key_order)

@@ -306,7 +306,7 @@ class Client(ScheduleCalls):
     ) -> AsyncIterator[Record]:
         """Yield the records of a partition from an offset up to its tail, or with `follow=True` indefinitely."""
         limits = Limits(stop, timeout_ms)
-        screen = screen_for(self._transport, self._topics, topic, on_undecodable)
+        screen = screen_for(self._topics, topic, on_undecodable)
         missed = MissedDeletions(on_missed_deletions)
         return self._iterate(
             partition_reader(self._transport, topic, partition, offset, from_, follow, level, limits, screen, missed)
@@ -328,7 +328,7 @@ class Client(ScheduleCalls):
     ) -> Subscription:
         """Read a topic as a member of a consumer group, which divides the partitions and remembers its positions."""
         limits = Limits(stop, timeout_ms)
-        screen = screen_for(self._transport, self._topics, topic, on_undecodable, group)
+        screen = screen_for(self._topics, topic, on_undecodable, group)
         missed = MissedDeletions(on_missed_deletions, group)
         subscription = Subscription(
             Member(self._transport, topic, group, start, session_ms, limits, on_trimmed, screen, missed, keep_key_order)
