@@ -394,8 +394,9 @@ function resetGroup(app: App): Promise<unknown> {
 function postgresOf(app: App): object {
   const model = app.disk.getOrInsertComputed('database', () => new ModelDatabase()) as ModelDatabase<Order>;
   const database = model.connect({ step: () => app.work([]), onCommit: (rows) => app.store(rows) });
-  async function query(this: ModelTransaction<Order>, _sql: string, [inserted = '[]']: string[] = []): Promise<void> {
-    this.rows.push(...JSON.parse(inserted));
+  async function query(this: ModelTransaction<Order>, _sql: string, columns: number[][] = []): Promise<void> {
+    const [ids = [], totals = []] = columns;
+    this.rows.push(...ids.map((id, at) => ({ id, total: totals[at]! })));
     await app.work(this.rows);
   }
   const transaction: typeof database.transaction = (work) =>
